@@ -376,6 +376,12 @@ impl<'a> PushQuery<'a> {
             let updates = self.captured.apply(index, event, partitions as i32);
             updates.map_err(|error| RecordError::new(None, SerdeError::new(error)))
         });
+        if updates.as_ref().is_err_and(RecordError::is_skippable) {
+            let skipped = scanner.skipped_row(cursor.partition, record, &|key| Ok(self.captured.row(index, key)));
+            if let Some((key, row)) = skipped.map_err(|error| RecordError::new(None, SerdeError::transient(error)))? {
+                self.captured.set_row(index, &key, Some(row));
+            }
+        }
 
         // Without state, the events from before the query's start matter only if a later one needs their rows.
         if self.merge.is_shown(index, record.offset) || keeps_tables(&self.planned.plan) {

@@ -241,6 +241,7 @@ impl Builder {
             topic,
             is_table,
             unpartitioned_bytes: K::UNPARTITIONED_BYTES,
+            on_skip: None,
             decode: Box::new(move |partition, record| {
                 decode(partition, record).map(|it| (it.timestamp, Box::new(it) as Box<dyn Any>))
             }),

@@ -389,7 +389,7 @@ impl Task {
             Ok(decoded) => decoded,
             Err(error) => {
                 cx.failure = DropReason::Unreadable;
-                return cx.skip(source, record, error);
+                return cx.skip_input(source, record, error);
             }
         };
 
@@ -411,7 +411,7 @@ impl Task {
         if let Err(error) = outcome {
             // No clock moves, since the timestamp may be what is wrong with the record.
             cx.stream_time = self.stream_time;
-            return cx.skip(source, record, error);
+            return cx.skip_input(source, record, error);
         }
 
         // As in Kafka Streams, every record can cause a punctuation.

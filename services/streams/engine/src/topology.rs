@@ -101,6 +101,8 @@ pub(crate) struct Node {
 
 /// Decodes a fetched record, given the number of its partition.
 type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
+/// Changes the state for a record that has been skipped, after its other effects were undone.
+type SkipHandler = Box<dyn Fn(&mut Context<'_>, &Fetched) -> Result<()> + Send + Sync>;
 
 pub(crate) struct Source {
     pub topic: TopicId,
@@ -108,6 +110,7 @@ pub(crate) struct Source {
     /// The bytes at the end of a key that do not count for its partition.
     pub unpartitioned_bytes: usize,
     pub decode: Decoder,
+    pub on_skip: Option<SkipHandler>,
     pub forward: fn(&mut Context<'_>, NodeId, Box<dyn Any>) -> Result<()>,
 }
 

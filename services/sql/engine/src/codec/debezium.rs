@@ -23,8 +23,8 @@ const OTHER_PLACEHOLDERS: [&str; 3] = [
     "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
 ];
 
-pub(crate) const UNAVAILABLE: &str = "the update does not repeat a large value, and no earlier event has it. Give the \
-    table REPLICA IDENTITY FULL in PostgreSQL, and send its rows again with `highwater connect snapshot`";
+pub(crate) const UNAVAILABLE: &str = "the update does not repeat a large value, and no earlier event supplies it. Give \
+    the table REPLICA IDENTITY FULL in PostgreSQL, and send its rows again with `highwater connect snapshot`";
 pub(crate) const UNORDERED: &str = "a truncation in one of several partitions does not say which rows of the others it \
     removes. Send the table again with `highwater connect snapshot --replace`";
 /// For the persistent queries that earlier releases have started.

@@ -51,11 +51,7 @@ impl CapturedRows {
         let mut updates = Vec::new();
         match change {
             CapturedChange::Row(row) => {
-                self.bytes -= rows.remove(&key).map_or(0, |old| bytes_of(&key, &old));
-                if let Some(row) = &row {
-                    self.bytes += bytes_of(&key, row);
-                    rows.insert(key.clone(), row.clone());
-                }
+                self.set_row(index, &key, row.clone());
                 updates.push(Record::new(key, row, timestamp));
             }
             CapturedChange::Clear => {
@@ -65,11 +61,25 @@ impl CapturedRows {
                 }
             }
         }
+        Ok(updates)
+    }
+
+    pub fn row(&self, index: usize, key: &Key) -> Option<Row> {
+        self.rows.as_ref()?.get(&index)?.get(key).cloned()
+    }
+
+    pub fn set_row(&mut self, index: usize, key: &Key, row: Option<Row>) {
+        let Some(all) = &mut self.rows else { return };
+        let rows = all.entry(index).or_default();
+        self.bytes -= rows.remove(key).map_or(0, |old| bytes_of(key, &old));
+        if let Some(row) = row {
+            self.bytes += bytes_of(key, &row);
+            rows.insert(key.clone(), row);
+        }
 
         if self.bytes > self.bytes_max {
             self.forget();
         }
-        Ok(updates)
     }
 
     fn forget(&mut self) {

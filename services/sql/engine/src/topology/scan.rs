@@ -7,11 +7,12 @@
 //!   topology receives the serialized rows.
 
 use std::collections::btree_map::Entry;
+use std::sync::Arc;
 
 use highwater_serdes::{Data as _, SerdeError};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::{RawRecord, Record};
+use highwater_streams_engine::{self as streams, RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
 use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, is_placeholder};
@@ -67,6 +68,29 @@ impl Scanner {
         }
         let Record { key, value: row, timestamp } = self.read_row(partition, record)?;
         Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record) }, timestamp))
+    }
+
+    /// The key of one of Debezium's events that is skipped, and the row that its next event builds on. That has no
+    /// columns if the event is unreadable. `None` for a deletion, and without a readable key.
+    pub fn skipped_row(
+        &self,
+        partition: i32,
+        record: &RawRecord,
+        previous: &dyn Fn(&Key) -> streams::Result<Option<Row>>,
+    ) -> streams::Result<Option<(Key, Row)>> {
+        let keeps_nulls = true;
+        let parts = unless_unreadable(self.reader.key(record.key.as_deref()))?;
+        let key = parts.and_then(|parts| self.key_encoding.key_of(&parts, keeps_nulls));
+        if key.is_none() {
+            return Ok(None);
+        }
+
+        let Some(decoded) = unless_unreadable(self.reader.read(partition, record))? else {
+            return Ok(Some((key, Row::default())));
+        };
+        let Some(mut row) = decoded.row else { return Ok(None) };
+        debezium::fill(&mut row, previous(&key)?.map(|previous| previous.0));
+        Ok(Some((key, Row(row))))
     }
 
     pub fn is_debezium(&self) -> bool {
@@ -145,12 +169,16 @@ impl Assembly<'_> {
         let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer)?;
 
         let rows = if scanner.is_debezium && self.plan.layout.keeps_captured_rows {
+            let scanner = Arc::new(scanner);
+            let rescanner = Arc::clone(&scanner);
             let events = self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 Ok(scanner.read_event(partition, record).map_err(SerdeError::from)?)
             });
-            events.apply_captured(&format!("{name}-events"), |event, previous, partitions| {
-                event.change(previous, partitions)
-            })
+            events.apply_captured(
+                &format!("{name}-events"),
+                |event, previous, partitions| event.change(previous, partitions),
+                move |partition, record, previous| rescanner.skipped_row(partition, record, previous),
+            )
         } else {
             self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
@@ -167,5 +195,14 @@ impl Assembly<'_> {
             self.builder.check_placement(&source.topic);
         }
         Ok(rows)
+    }
+}
+
+/// Keeps only the errors that are not the record's fault.
+fn unless_unreadable<T>(outcome: Result<T, RecordError>) -> Result<Option<T>, SerdeError> {
+    match outcome {
+        Ok(read) => Ok(Some(read)),
+        Err(error) if error.is_skippable() => Ok(None),
+        Err(error) => Err(error.into()),
     }
 }

@@ -125,6 +125,14 @@ impl Context<'_> {
         self.handle_failure(Subject { node, topic: self.origin.map(|(topic, _)| topic), record }, error)
     }
 
+    /// Like [`skip`](Self::skip), for a record that has failed between its source and its last result.
+    pub fn skip_input(&mut self, source: NodeId, record: &Fetched, error: Error) -> Result<()> {
+        self.skip(source, record, error)?;
+
+        let graph = self.shared.graph;
+        graph.source(source).on_skip.as_ref().map_or(Ok(()), |on_skip| on_skip(self, record))
+    }
+
     /// Passes the error of one of the current record's results to the handler, and keeps what the record has done.
     pub fn skip_result(&mut self, node: NodeId, error: Error) -> Result<()> {
         let (topic, record) = self.origin.unzip();

@@ -11,12 +11,13 @@
 //! Invariant: a task finishes its backlog before it takes another record, so no event meets a half-cleared store.
 
 use highwater_serdes::Data;
+use highwater_wire::records::Record as Fetched;
 
 use super::Stream;
 use crate::context::{CLOSE_MAX, Context};
 use crate::state::{Blob, Shape, join};
 use crate::topology::{NodeId, StoreId};
-use crate::{Record, Result};
+use crate::{DropReason, ErrorKind, Record, Result};
 
 const CLEARING: &[u8] = &[0];
 const ROW: &[u8] = &[1];
@@ -31,12 +32,16 @@ pub enum CapturedChange<W> {
 
 impl<K: Data, V: Clone + 'static> Stream<K, V> {
     /// The updates that a topic's events make. `decide` gets an event, a way to read its key's row, and the number of
-    /// the topic's partitions. The stream must come from that topic without a repartition.
+    /// the topic's partitions. The stream must be that topic's source.
+    ///
+    /// A skipped record makes no update, but later events must not build on the row before it. So `skipped` gets its
+    /// partition, the record and a way to read rows, and returns the row to store. The default row has no known value.
     #[doc(hidden)]
-    pub fn apply_captured<W: Data>(
+    pub fn apply_captured<W: Data + Default>(
         &self,
         name: &str,
         decide: impl Fn(V, &dyn Fn() -> Result<Option<W>>, i32) -> Result<CapturedChange<W>> + Send + Sync + 'static,
+        skipped: impl Fn(i32, &Fetched, &dyn Fn(&K) -> Result<Option<W>>) -> Result<Option<(K, W)>> + Send + Sync + 'static,
     ) -> Stream<K, Option<W>> {
         let store = self.builder.store(name, Shape::Plain, "captured");
         let updates: Stream<K, Option<W>> = self.then(&format!("table {name}"), &[store], move |cx, node, record| {
@@ -63,9 +68,38 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
             }
         });
 
+        let on_skip = move |cx: &mut Context<'_>, record: &Fetched| -> Result<()> {
+            let stored = |key: &K| -> Result<Option<W>> {
+                Ok(cx.get::<W>(store, &join(&[ROW, &cx.bytes(key)?]))?.map(|(row, _)| row))
+            };
+            let Some((key, row)) = skipped(cx.partition, record, &stored)? else { return Ok(()) };
+            keep_skipped(cx, store, &key, row, record.timestamp)
+        };
+        self.builder.edit(self.node, |node| {
+            node.source.as_mut().expect("events come from a source").on_skip = Some(Box::new(on_skip));
+        });
+
         self.builder.on_advance(updates.node, move |cx, node, _| maybe_clear::<K, W>(cx, node, store));
         updates
     }
+}
+
+/// Stores the row of a skipped event. Its size may be why it has failed, and then its values become unknown.
+fn keep_skipped<K: Data, W: Data + Default>(
+    cx: &mut Context<'_>,
+    store: StoreId,
+    key: &K,
+    row: W,
+    timestamp: i64,
+) -> Result<()> {
+    for row in [row, W::default()] {
+        let row_key = join(&[ROW, &cx.bytes(key)?]);
+        match cx.put(store, row_key, Some(&row), timestamp) {
+            Err(error) if error.kind() == ErrorKind::Record => cx.failure = DropReason::Failed,
+            outcome => return outcome,
+        }
+    }
+    Ok(())
 }
 
 /// Deletes the next rows, if an event has asked for that.
@@ -92,13 +126,17 @@ mod tests {
     #[test]
     fn a_clearing_of_several_steps_deletes_every_row_once() {
         let builder = Builder::new();
-        let sums = builder.stream::<i32, i32>("in").apply_captured::<i32>("sums", |event, previous, _| {
-            Ok(if event == 0 {
-                CapturedChange::Clear
-            } else {
-                CapturedChange::Row(Some(event + previous()?.unwrap_or(0)))
-            })
-        });
+        let sums = builder.stream::<i32, i32>("in").apply_captured::<i32>(
+            "sums",
+            |event, previous, _| {
+                Ok(if event == 0 {
+                    CapturedChange::Clear
+                } else {
+                    CapturedChange::Row(Some(event + previous()?.unwrap_or(0)))
+                })
+            },
+            |_, _, _| Ok(None),
+        );
         sums.to("out");
         let mut driver = TestDriver::new(&builder.build().unwrap()).unwrap();
         let keys = 0..2 * CLOSE_MAX as i32 + 5;

@@ -154,3 +154,35 @@ fn a_number_without_a_unit_is_refused_if_it_is_more_likely_in_microseconds() {
         assert_eq!(fixture.try_rows("SELECT v FROM t;").is_ok(), is_read, "{ms}");
     }
 }
+
+/// Regression: the update after a skipped event got the large value from before that event.
+#[test]
+fn an_update_after_an_unreadable_event_gets_no_outdated_large_value() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 1);
+    let id = fixture.query_of("COPY").id;
+    fixture.run(&format!("ALTER QUERY {id} SKIP RECORD 'T' PARTITION 0 OFFSET 1;"));
+    send(&fixture, 0, Some(1), &update(0, "old"), None);
+    send(&fixture, 0, Some(1), &json!({"op": "u", "after": {"n": "unreadable", "v": "new"}}), None);
+    send(&fixture, 0, Some(1), &update(2, PLACEHOLDER), None);
+    assert!(fixture.sandbox.take_stops()[0].contains(UNAVAILABLE));
+
+    fixture.run("SET 'highwater.on.error' = 'skip';");
+    assert_eq!(fixture.rows("SELECT * FROM t EMIT CHANGES;"), ["1|0|old"]);
+}
+
+#[test]
+fn a_skipped_event_still_supplies_its_large_value_and_its_row_is_still_truncated() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 1);
+    fixture.run(
+        "SET 'highwater.on.error' = 'skip';
+         CREATE TABLE shares WITH (VALUE_FORMAT='JSON') AS SELECT id, 6 / n AS share, v FROM t;",
+    );
+    for event in [update(1, "old"), update(0, "new"), update(2, PLACEHOLDER)] {
+        send(&fixture, 0, Some(1), &event, None);
+    }
+    assert_eq!(fixture.rows("SELECT * FROM shares;"), ["1|3|new"]);
+
+    send(&fixture, 0, Some(1), &json!({"op": "u", "after": {"n": "unreadable"}}), None);
+    send(&fixture, 0, None, &json!({"op": "t"}), None);
+    assert!(fixture.rows("SELECT * FROM shares;").is_empty());
+}
