@@ -20,6 +20,7 @@ use highwater_formats::model::Codec as _;
 use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
 use highwater_sql_expr::json::{self, FlatReader, ObjectWriter, Times, Typed};
+use highwater_sql_expr::logical::ConnectSchema;
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::{Error, Type, fail};
 
@@ -140,6 +141,11 @@ impl Codec {
     /// Whether a record says what its numbers count.
     pub fn has_schema(&self, bytes: &[u8]) -> bool {
         self.encoding.language().is_some() || may_be_envelope(bytes)
+    }
+
+    /// For JSON with Connect's schema: a struct whose only field is the payload.
+    pub fn envelope_schema(&self, bytes: &[u8]) -> Option<Arc<ConnectSchema>> {
+        if self.encoding == Encoding::Json { self.envelopes.whole_schema(unframed(bytes)) } else { None }
     }
 
     /// Whether bytes that [`decode`](Self::decode) rejects are well-formed, and only do not fit inferred columns.

@@ -13,7 +13,8 @@ use highwater_sql_syntax::ast::{Role, SourceKind};
 use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
-use crate::codec::{Codec, debezium};
+use crate::codec::Codec;
+use crate::codec::debezium::{self, Presence};
 use crate::selection::Selection;
 use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
@@ -39,8 +40,8 @@ pub(crate) struct Reader {
     key_width: usize,
     window: Option<KeyWindow>,
     value: Codec,
-    /// If `value` decodes Debezium's events, the number of values in use.
-    debezium_width: Option<usize>,
+    /// If `value` decodes Debezium's events, the names of the values in use.
+    debezium_columns: Option<Arc<[String]>>,
     fields: Vec<Field>,
     /// Stands for `fields` if all of them are in the value.
     selection: Option<Selection>,
@@ -108,6 +109,7 @@ impl Reader {
         let positions: Option<Vec<_>> = fields.iter().map(in_value).collect();
 
         let is_debezium = source.value.encoding.is_debezium();
+        let value_columns = source.columns_in(&Role::Value);
         let value = if is_debezium {
             Codec::new(&debezium::events_of(source, &used), Part::Value, None, registry)
         } else {
@@ -119,7 +121,7 @@ impl Reader {
             key_width: source.columns_in(&Role::Key).len(),
             window: source.window,
             value: value?,
-            debezium_width: is_debezium.then_some(used.len()),
+            debezium_columns: is_debezium.then(|| used.iter().map(|at| value_columns[*at].0.clone()).collect()),
             fields,
             selection: positions.as_deref().and_then(Selection::new),
             is_plain: !is_debezium && time.is_none() && positions.is_some_and(|positions| positions.is_sorted()),
@@ -189,16 +191,22 @@ impl Reader {
     fn values(&self, record: &RawRecord) -> Result<Option<Vec<Value>>> {
         let Some(bytes) = &record.value else { return Ok(None) };
         let values = decode(&self.value, Part::Value, bytes)?;
-        let Some(width) = self.debezium_width else { return Ok(Some(values)) };
-        debezium::row_after(values, width, self.value.has_schema(bytes))
+        let Some(columns) = &self.debezium_columns else { return Ok(Some(values)) };
+        debezium::row_after(values, columns.len(), self.value.has_schema(bytes))
             .map_err(|cause| RecordError::new(Some(Part::Value), cause))
     }
 
     /// Whether a record is one of Debezium's truncations, which [`read`](Self::read) rejects.
     #[inline]
     pub fn is_truncation(&self, record: &RawRecord) -> bool {
-        let event = record.value.as_ref().filter(|_| self.debezium_width.is_some() && record.key.is_none());
+        let event = record.value.as_ref().filter(|_| self.debezium_columns.is_some() && record.key.is_none());
         event.is_some_and(|bytes| self.value.decode(bytes).is_ok_and(|event| debezium::is_truncation(&event)))
+    }
+
+    /// Which columns one of Debezium's events has, if it says so.
+    pub fn presence(&self, record: &RawRecord) -> Option<Presence> {
+        let envelope = self.value.envelope_schema(record.value.as_ref()?)?;
+        Presence::of(self.debezium_columns.as_ref()?, envelope.fields.first()?)
     }
 
     fn has_key(&self) -> bool {
@@ -211,7 +219,7 @@ impl Reader {
         if !key.iter().all(is_null) || self.has_null_group(record) {
             return Ok(Some(key));
         }
-        if self.debezium_width.is_some() {
+        if self.debezium_columns.is_some() {
             self.values(record)?;
         }
         check_keyless(record).map(|()| None)
@@ -219,7 +227,7 @@ impl Reader {
 
     /// For a table's record whose key's columns are all NULL: whether it is the row for NULL, or just lacks a key.
     pub fn has_null_group(&self, record: &RawRecord) -> bool {
-        self.debezium_width.is_none() && record.key.as_ref().is_some_and(|bytes| self.key.spells_null(bytes))
+        self.debezium_columns.is_none() && record.key.as_ref().is_some_and(|bytes| self.key.spells_null(bytes))
     }
 
     /// The key's columns, and the bounds of its window.

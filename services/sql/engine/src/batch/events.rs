@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use highwater_sql_expr::Value;
 use highwater_sql_expr::value::weight;
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::RawRecord;
+use highwater_streams_engine::{self as streams, RawRecord};
 
 use super::conditions::Conditions;
 use super::ranges::{RangeReader, Ranges};
@@ -25,6 +25,8 @@ pub struct ChangeEvents<'a> {
     reader: Reader,
     /// By partition: the offset of its last truncation, and whether that is one of a replacement.
     truncations: BTreeMap<i32, (i64, bool)>,
+    /// The columns that the events of each partition have had.
+    columns: BTreeMap<i32, Vec<u8>>,
     /// By partition and key.
     incomplete: BTreeMap<(i32, Vec<u8>), Incomplete>,
     bytes: usize,
@@ -49,6 +51,8 @@ struct Incomplete {
     key: Vec<Value>,
     row: Vec<Value>,
     is_refilling: bool,
+    /// The error if the event's schema has dropped a column.
+    dropped_column: Option<streams::Error>,
     /// The row before the event, as far as it is known.
     previous: Option<Vec<Value>>,
 }
@@ -64,6 +68,7 @@ impl<'a> ChangeEvents<'a> {
             source,
             reader: Reader::new(source, columns, false, &platform.services().registry)?,
             truncations: BTreeMap::new(),
+            columns: BTreeMap::new(),
             incomplete: BTreeMap::new(),
             bytes: 0,
             reservation: platform.reserve_memory(),
@@ -87,11 +92,17 @@ impl<'a> ChangeEvents<'a> {
 
         let place = (partition, identity(&key));
         self.bytes -= self.incomplete.remove(&place).map_or(0, |replaced| replaced.bytes());
-        let Some(row) = row.filter(|row| row.iter().any(is_placeholder)) else { return Ok(false) };
+        let Some(row) = row else { return Ok(false) };
+
+        let columns = self.columns.entry(partition).or_default();
+        let dropped_column = self.reader.presence(record).and_then(|presence| presence.follow(columns).err());
+        if dropped_column.is_none() && !row.iter().any(is_placeholder) {
+            return Ok(false);
+        }
 
         let is_refilling = debezium::is_refilling(record);
         let record = RawRecord { offset: record.offset, timestamp: record.timestamp, ..RawRecord::default() };
-        let event = Incomplete { record, key, row, is_refilling, previous: None };
+        let event = Incomplete { record, key, row, is_refilling, dropped_column, previous: None };
         self.bytes += event.bytes();
         self.incomplete.insert(place, event);
         self.reservation.resize(self.bytes).map(|()| true)
@@ -116,6 +127,11 @@ impl<'a> ChangeEvents<'a> {
         self.incomplete.retain(|(partition, _), event| {
             conditions.admit_key(&event.key) && truncations.get(partition).is_none_or(|at| *at < event.record.offset)
         });
+        for ((partition, _), event) in &self.incomplete {
+            if let Some(error) = &event.dropped_column {
+                fail!("offset {} of {topic}-{partition}: {error}", event.record.offset);
+            }
+        }
         self.find_previous_rows(ranges)?;
 
         let mut rows = Vec::new();
@@ -180,6 +196,7 @@ impl<'a> ChangeEvents<'a> {
 impl Incomplete {
     fn bytes(&self) -> usize {
         let values = self.key.iter().chain(&self.row).chain(self.previous.iter().flatten());
-        ROW_BYTES + size_of::<Self>() + values.map(weight).sum::<usize>()
+        let message_bytes = self.dropped_column.as_ref().map_or(0, |error| error.problem().len());
+        ROW_BYTES + size_of::<Self>() + message_bytes + values.map(weight).sum::<usize>()
     }
 }

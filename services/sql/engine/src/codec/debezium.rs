@@ -1,9 +1,11 @@
 //! Debezium's change events as the rows of a table. Only `after` and `op` are read, since the key names the row.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::Value;
+use highwater_sql_expr::logical::ConnectSchema;
 use highwater_sql_expr::value::{self, Text};
 use highwater_sql_syntax::Type;
 use highwater_sql_syntax::ast::Role;
@@ -40,22 +42,36 @@ const PLAUSIBLE_MS: Range<i64> = -8_520_336_000_000..10_413_792_000_000;
 #[derive(Clone)]
 pub(crate) enum Event {
     /// Without a row it is a deletion. With `is_refilling`, a replacement sends the whole row later if the table lacks it.
-    Update { row: Option<Row>, is_refilling: bool },
+    Update { row: Option<Row>, is_refilling: bool, presence: Option<Presence> },
     /// A replacement sends one to each partition.
     Truncation { is_of_replacement: bool },
 }
 
+/// Which of the columns in use an event's own schema has. Only JSON with Connect's schemas says so.
+#[derive(Clone)]
+pub(crate) struct Presence {
+    names: Arc<[String]>,
+    /// For each name, 1 if the schema has it, and else 0.
+    flags: Vec<u8>,
+}
+
 impl Event {
-    /// What it does to the rows of its partition, of which its topic has `partitions`.
+    /// What it does to the rows of its partition, of which its topic has `partitions`. For `earlier_columns`, see
+    /// [`Presence::follow`].
     pub fn change(
         self,
         previous: &dyn Fn() -> streams::Result<Option<Row>>,
         partitions: i32,
+        earlier_columns: &mut Vec<u8>,
     ) -> streams::Result<CapturedChange<Row>> {
+        if let Self::Update { row: Some(_), presence: Some(presence), .. } = &self {
+            presence.follow(earlier_columns)?;
+        }
+
         match self {
             Self::Truncation { is_of_replacement } if is_of_replacement || partitions == 1 => Ok(CapturedChange::Clear),
             Self::Truncation { .. } => Err(streams::Error::record(UNORDERED)),
-            Self::Update { row: Some(mut row), is_refilling } if row.0.iter().any(is_placeholder) => {
+            Self::Update { row: Some(mut row), is_refilling, .. } if row.0.iter().any(is_placeholder) => {
                 let is_complete = fill(&mut row.0, previous()?.map(|previous| previous.0));
                 if !is_complete && !is_refilling {
                     return Err(streams::Error::record(UNAVAILABLE));
@@ -64,6 +80,28 @@ impl Event {
             }
             Self::Update { row, .. } => Ok(CapturedChange::Row(row)),
         }
+    }
+}
+
+impl Presence {
+    /// `event` is the schema of a whole event.
+    pub fn of(names: &Arc<[String]>, event: &ConnectSchema) -> Option<Self> {
+        let fields = &event.field("after")?.fields;
+        let has = |name: &String| u8::from(fields.iter().any(|schema| schema.field.eq_ignore_ascii_case(name)));
+        Some(Self { names: Arc::clone(names), flags: names.iter().map(has).collect() })
+    }
+
+    /// Fails if a column was dropped or renamed. `earlier` has the columns of the partition's earlier events, starts
+    /// empty, and gets those that were added.
+    pub fn follow(&self, earlier: &mut Vec<u8>) -> streams::Result<()> {
+        if let Some(at) = self.flags.iter().zip(earlier.iter()).position(|(has, had)| has < had) {
+            let name = &self.names[at];
+            return Err(streams::Error::record(format_args!(
+                "its schema no longer has the field {name}: declare its new name, or do not read the column"
+            )));
+        }
+        earlier.clone_from(&self.flags);
+        Ok(())
     }
 }
 

@@ -51,6 +51,11 @@ impl Envelopes {
         }
     }
 
+    /// The schema of a whole document, if that is an envelope.
+    pub fn whole_schema(&self, bytes: &[u8]) -> Option<Arc<ConnectSchema>> {
+        self.schema_of(&Envelope::parse(bytes)?)
+    }
+
     fn schema_of(&self, envelope: &Envelope<'_>) -> Option<Arc<ConnectSchema>> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if last.as_ref().is_none_or(|(text, _)| text != envelope.schema.get()) {

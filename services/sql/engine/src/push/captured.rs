@@ -18,13 +18,15 @@ const FORGOTTEN: &str =
 pub(super) struct CapturedRows {
     /// By the index of their partition, and by key. `None` once they have exceeded `bytes_max`.
     rows: Option<BTreeMap<usize, BTreeMap<Key, Row>>>,
+    /// The columns that the events of each partition have had.
+    columns: BTreeMap<usize, Vec<u8>>,
     bytes: usize,
     bytes_max: usize,
 }
 
 impl CapturedRows {
     pub fn new(bytes_max: usize) -> Self {
-        Self { rows: Some(BTreeMap::new()), bytes: 0, bytes_max }
+        Self { rows: Some(BTreeMap::new()), columns: BTreeMap::new(), bytes: 0, bytes_max }
     }
 
     pub fn bytes(&self) -> usize {
@@ -39,15 +41,16 @@ impl CapturedRows {
         partitions: i32,
     ) -> Result<Vec<Record<Key, Option<Row>>>> {
         let Record { key, value: event, timestamp } = event;
+        let columns = self.columns.entry(index).or_default();
         let Some(all) = &mut self.rows else {
-            return match event.change(&|| Err(Error::record(FORGOTTEN)), partitions)? {
+            return match event.change(&|| Err(Error::record(FORGOTTEN)), partitions, columns)? {
                 CapturedChange::Row(row) => Ok(vec![Record::new(key, row, timestamp)]),
                 CapturedChange::Clear => Err(Error::record(FORGOTTEN)),
             };
         };
 
         let rows = all.entry(index).or_default();
-        let change = event.change(&|| Ok(rows.get(&key).cloned()), partitions)?;
+        let change = event.change(&|| Ok(rows.get(&key).cloned()), partitions, columns)?;
         let mut updates = Vec::new();
         match change {
             CapturedChange::Row(row) => {
@@ -101,8 +104,11 @@ mod tests {
 
     #[test]
     fn a_table_that_exceeds_the_memory_fails_only_at_an_event_that_needs_its_rows() {
-        let update =
-            |text: &str| Event::Update { row: Some(Row(vec![Value::String(text.to_owned())])), is_refilling: true };
+        let update = |text: &str| Event::Update {
+            row: Some(Row(vec![Value::String(text.to_owned())])),
+            is_refilling: true,
+            presence: None,
+        };
         for (bytes_max, is_kept) in [(1000, true), (10, false)] {
             let mut rows = CapturedRows::new(bytes_max);
             let mut succeeds = |event| rows.apply(0, Record::new(Some(vec![1]), event, 0), 1).is_ok();

@@ -67,7 +67,8 @@ impl Scanner {
             return Ok(Record::new(None, truncation, record.timestamp));
         }
         let Record { key, value: row, timestamp } = self.read_row(partition, record)?;
-        Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record) }, timestamp))
+        let presence = self.reader.presence(record);
+        Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record), presence }, timestamp))
     }
 
     /// The key of one of Debezium's events that is skipped, and the row that its next event builds on. That has no
@@ -176,7 +177,7 @@ impl Assembly<'_> {
             });
             events.apply_captured(
                 &format!("{name}-events"),
-                |event, previous, partitions| event.change(previous, partitions),
+                |event, previous, partitions, columns| event.change(previous, partitions, columns),
                 move |partition, record, previous| rescanner.skipped_row(partition, record, previous),
             )
         } else {

@@ -6,6 +6,7 @@
 //! | Key | Value |
 //! |---|---|
 //! | [`CLEARING`] | While rows are being deleted: the key at which that continues, with the event's time |
+//! | [`NOTE`] | What the partition's events have noted for later ones |
 //! | [`ROW`], and a key | The key's row |
 //!
 //! Invariant: a task finishes its backlog before it takes another record, so no event meets a half-cleared store.
@@ -20,6 +21,7 @@ use crate::topology::{NodeId, StoreId};
 use crate::{DropReason, ErrorKind, Record, Result};
 
 const CLEARING: &[u8] = &[0];
+const NOTE: &[u8] = &[0, 0];
 const ROW: &[u8] = &[1];
 
 /// What an event does to the rows of its partition.
@@ -31,8 +33,8 @@ pub enum CapturedChange<W> {
 }
 
 impl<K: Data, V: Clone + 'static> Stream<K, V> {
-    /// The updates that a topic's events make. `decide` gets an event, a way to read its key's row, and the number of
-    /// the topic's partitions. The stream must be that topic's source.
+    /// The updates that a topic's events make. `decide` gets an event, a way to read its key's row, the number of the
+    /// topic's partitions, and a note for the partition's later events. The stream must be that topic's source.
     ///
     /// A skipped record makes no update, but later events must not build on the row before it. So `skipped` gets its
     /// partition, the record and a way to read rows, and returns the row to store. The default row has no known value.
@@ -40,7 +42,10 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
     pub fn apply_captured<W: Data + Default>(
         &self,
         name: &str,
-        decide: impl Fn(V, &dyn Fn() -> Result<Option<W>>, i32) -> Result<CapturedChange<W>> + Send + Sync + 'static,
+        decide: impl Fn(V, &dyn Fn() -> Result<Option<W>>, i32, &mut Vec<u8>) -> Result<CapturedChange<W>>
+        + Send
+        + Sync
+        + 'static,
         skipped: impl Fn(i32, &Fetched, &dyn Fn(&K) -> Result<Option<W>>) -> Result<Option<(K, W)>> + Send + Sync + 'static,
     ) -> Stream<K, Option<W>> {
         let store = self.builder.store(name, Shape::Plain, "captured");
@@ -53,7 +58,13 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
             };
             let partitions = cx.origin.map_or(1, |(topic, _)| cx.shared.layout.partitions[topic]);
 
-            let change = decide(event, &previous, partitions)?;
+            let old_note = cx.get::<Vec<u8>>(store, NOTE)?.map(|(note, _)| note).unwrap_or_default();
+            let mut note = old_note.clone();
+            let change = decide(event, &previous, partitions, &mut note)?;
+            if note != old_note {
+                cx.put(store, Blob::from_slice(NOTE), Some(&note), timestamp)?;
+            }
+
             match change {
                 CapturedChange::Row(row) => {
                     if let Some(row_key) = row_key {
@@ -128,7 +139,7 @@ mod tests {
         let builder = Builder::new();
         let sums = builder.stream::<i32, i32>("in").apply_captured::<i32>(
             "sums",
-            |event, previous, _| {
+            |event, previous, _, _| {
                 Ok(if event == 0 {
                     CapturedChange::Clear
                 } else {

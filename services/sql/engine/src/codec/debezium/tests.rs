@@ -186,3 +186,23 @@ fn a_skipped_event_still_supplies_its_large_value_and_its_row_is_still_truncated
     send(&fixture, 0, None, &json!({"op": "t"}), None);
     assert!(fixture.rows("SELECT * FROM shares;").is_empty());
 }
+
+/// Regression: a column that PostgreSQL had renamed became NULL.
+#[test]
+fn a_column_that_a_schema_drops_stops_the_queries_and_one_that_it_adds_does_not() {
+    let with_column = |name: &str| {
+        let after = json!({"field": "after", "type": "struct", "fields": [{"field": name, "type": "int32"}]});
+        json!({"schema": {"type": "struct", "fields": [after]}, "payload": {"op": "c", "after": {name: 5}}})
+    };
+    let mut fixture = with_table(Venue::Interactive, "INT", 2);
+    send(&fixture, 0, Some(1), &with_column("other"), None);
+    send(&fixture, 0, Some(1), &with_column("v"), None);
+    // Another partition may still be at the older schema.
+    send(&fixture, 1, Some(2), &with_column("other"), None);
+    assert_eq!(fixture.rows("SELECT * FROM copy ORDER BY id;"), ["1|null|5", "2|null|null"]);
+    assert_eq!(fixture.rows("SELECT v FROM t ORDER BY id;"), ["5", "null"]);
+
+    send(&fixture, 0, Some(3), &with_column("amount"), None);
+    assert_all_stop(&mut fixture, "no longer has the field V");
+    assert_eq!(fixture.rows("SELECT n FROM t;").len(), 3);
+}
