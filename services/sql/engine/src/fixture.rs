@@ -16,9 +16,9 @@ pub(crate) struct Fixture {
 
 /// Rows as texts, with `|` between their columns.
 #[derive(Default)]
-struct Rows {
+pub(crate) struct Rows {
     types: Vec<Type>,
-    rows: Vec<String>,
+    pub rows: Vec<String>,
 }
 
 impl Fixture {

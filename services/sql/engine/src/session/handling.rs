@@ -5,7 +5,7 @@
 
 use highwater_sql_syntax::ast::{Control, Handling, Name};
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::RecordPlace;
+use highwater_streams_engine::{RawRecord, RecordPlace};
 
 use super::authorizer::Authorizer;
 use super::context::StatementContext;
@@ -46,9 +46,21 @@ pub(super) fn define(context: StatementContext<'_>, id: &Name, handling: &Handli
 
 /// The dead-letter topic of a query.
 pub(super) fn letters_of(platform: &dyn Platform, query: &PersistentQuery) -> String {
+    dead_letter_topic(&application_of(platform, query))
+}
+
+/// The topic of a dead letter's record, unless that is an internal one. The query may have stopped reading it since.
+pub(super) fn source_of_letter(platform: &dyn Platform, query: &PersistentQuery, letter: &RawRecord) -> Option<String> {
+    // The record's own headers come first.
+    let (_, topic) = letter.headers.iter().rfind(|(name, _)| name == "__streams.errors.topic")?;
+    let topic = String::from_utf8_lossy(topic.as_deref()?);
+    let is_internal = topic.starts_with(&format!("{}-", application_of(platform, query)));
+    (!is_internal).then(|| topic.into_owned())
+}
+
+fn application_of(platform: &dyn Platform, query: &PersistentQuery) -> String {
     // Without a server, a query's application has its id.
-    let application = platform.server().map(|server| server.application(&query.id));
-    dead_letter_topic(application.as_ref().unwrap_or(&query.id))
+    platform.server().map_or_else(|| query.id.clone(), |server| server.application(&query.id))
 }
 
 /// Fails unless the caller may see the records that a query reads, as its errors and dead letters show them.

@@ -1,16 +1,19 @@
 //! `PRINT`: the records of a topic as text.
 
+use std::collections::BTreeSet;
+
 use highwater_client_machine::Position;
 use highwater_formats::framing::{Framed, SchemaRef};
 use highwater_formats::transcoder::{JsonForm, Transcoder};
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::Name;
 use highwater_sql_syntax::{Result, Span, Type};
+use highwater_streams_engine::RawRecord;
 
 use super::context::StatementContext;
 use super::{Outcome, handling};
 use crate::topics::{self, Subscription};
-use crate::{Columns, Output, Platform, Polled, Registry};
+use crate::{Access, Columns, Output, PersistentQuery, Platform, Polled, Registry};
 
 /// Turns the keys or the values of a topic into text.
 struct Printer<'a> {
@@ -56,7 +59,7 @@ pub(super) fn run(
 
     while rows_left > 0 {
         output.progress(0, 0)?;
-        let (partition, records) = match subscription.poll()? {
+        let (partition, mut records) = match subscription.poll()? {
             Polled::Records(index, records, _) => (subscription.partitions[index].partition, records),
             Polled::Idle => continue,
             Polled::End => break,
@@ -64,6 +67,9 @@ pub(super) fn run(
 
         if !records.is_empty() {
             authorize()?;
+        }
+        if let Some(query) = query {
+            withhold_letters(platform, query, &mut records, output);
         }
         for record in records {
             if seen % interval == 0 && rows_left > 0 {
@@ -81,6 +87,23 @@ pub(super) fn run(
         }
     }
     Ok(Outcome::Rows(rows_left == 0))
+}
+
+/// Removes the dead letters from a former source of their query that the caller may not read, with a warning.
+fn withhold_letters(
+    platform: &dyn Platform,
+    query: &PersistentQuery,
+    letters: &mut Vec<RawRecord>,
+    output: &mut dyn Output,
+) {
+    let source_of = |letter: &RawRecord| handling::source_of_letter(platform, query, letter);
+    let sources: BTreeSet<_> = letters.iter().filter_map(source_of).collect();
+    for source in sources {
+        if let Err(error) = platform.authorize(&source, Access::Read) {
+            letters.retain(|letter| source_of(letter).as_ref() != Some(&source));
+            output.warn(&format!("some dead letters are left out: {}", error.message));
+        }
+    }
 }
 
 impl Printer<'_> {

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use highwater_sql_syntax::{Result, Type};
+use highwater_sql_syntax::{Result, Type, split};
+use highwater_streams_engine::RawRecord;
 
 use super::Guarded;
+use crate::fixture::Rows;
 use crate::session::authorizer::{NAMES_MAX, QUERIES_MAX};
-use crate::{Authority, Change, Owner, Permission, PersistentQuery, Platform as _, Source};
+use crate::{
+    Authority, Change, NewTopic, Owner, Permission, PersistentQuery, Platform as _, Session, Settings, Source,
+};
 
 const QUERY: &str = "CSAS_COPY_4";
 const REPLACE: &str = "CREATE OR REPLACE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s";
@@ -78,6 +82,26 @@ fn only_the_user_who_has_filled_the_catalog_is_stopped() {
             let is_share_used_up = platform.execute(text).map_err(|error| error.message.contains("its share"));
             assert_eq!(is_share_used_up, if filler == "bob" { Err(true) } else { Ok(()) }, "{text}");
         }
+    }
+}
+
+/// Regression: whoever could read a query's new source saw the records of its former one.
+#[test]
+fn a_dead_letter_needs_the_permission_for_the_topic_of_its_record() {
+    for (more, expected) in [("Read SPARE", 2), ("Read HIDDEN", 3)] {
+        let topic = "CSAS_COPY_4-dead-letters";
+        let platform = bob(["Read S", "Read COPY", "Read CSAS_COPY_4-dead-letters", more].into());
+        let new = NewTopic { name: topic.to_owned(), partitions: 1, replicas: None, configs: Vec::new() };
+        platform.sandbox.create_topic(&new).unwrap();
+        for source in ["S", "HIDDEN", "CSAS_COPY_4-rows-repartition"] {
+            let headers = vec![("__streams.errors.topic".to_owned(), Some(source.into()))];
+            platform.sandbox.produce(topic, vec![(0, RawRecord { headers, ..RawRecord::default() })]).unwrap();
+        }
+
+        let mut printed = Rows::default();
+        let text = format!("PRINT '{topic}' FROM BEGINNING");
+        Session::new(Settings::default()).execute(&platform, split(&text).unwrap()[0], &[], &mut printed).unwrap();
+        assert_eq!(printed.rows.len(), expected, "{more}");
     }
 }
 
