@@ -312,6 +312,7 @@ impl<'a> PushQuery<'a> {
 
     fn enqueue(&mut self, index: usize, records: &[RawRecord]) -> Result<()> {
         let rows = self.scan(index, records)?;
+        self.check_earlier_rows(index, self.subscription.partitions[index].next)?;
         self.merge.handle_records(index, rows, self.subscription.partitions[index].next);
         self.review_pause(index);
         Ok(())
@@ -337,6 +338,7 @@ impl<'a> PushQuery<'a> {
     fn scan(&mut self, index: usize, records: &[RawRecord]) -> Result<Vec<RawRecord>> {
         let mut rows = Vec::with_capacity(records.len());
         for record in records {
+            self.check_earlier_rows(index, record.offset)?;
             match self.scan_record(index, record, &mut rows) {
                 Ok(()) => {}
                 Err(error) if self.skips_unreadable && error.is_skippable() => {}
@@ -376,16 +378,43 @@ impl<'a> PushQuery<'a> {
             let updates = self.captured.apply(index, event, partitions as i32);
             updates.map_err(|error| RecordError::new(None, SerdeError::new(error)))
         });
-        if updates.as_ref().is_err_and(RecordError::is_skippable) {
-            let skipped = scanner.skipped_row(cursor.partition, record, &|key| Ok(self.captured.row(index, key)));
-            if let Some((key, row)) = skipped.map_err(|error| RecordError::new(None, SerdeError::transient(error)))? {
-                self.captured.set_row(index, &key, Some(row));
+        let is_shown = self.merge.is_shown(index, record.offset);
+        match updates {
+            Ok(updates) if is_shown || keeps_tables(&self.planned.plan) => {
+                rows.extend(updates.into_iter().map(serialized));
+                Ok(())
             }
+            Ok(_) => Ok(()),
+            Err(error) if error.is_skippable() => self.handle_failed_event(index, record, error),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fails with the error of one of Debezium's events, unless that is from before the query's start.
+    fn handle_failed_event(&mut self, index: usize, record: &RawRecord, error: RecordError) -> Result<(), RecordError> {
+        let Cursor { topic, partition, .. } = self.subscription.partitions[index];
+        let skipped = self.scanners[topic].skipped_row(partition, record, &|key| Ok(self.captured.row(index, key)));
+        let (key, row) = skipped.map_err(|error| RecordError::new(None, SerdeError::transient(error)))?.unzip();
+        if let Some(key) = &key {
+            self.captured.set_row(index, key, row);
         }
 
-        // Without state, the events from before the query's start matter only if a later one needs their rows.
-        if self.merge.is_shown(index, record.offset) || keeps_tables(&self.planned.plan) {
-            rows.extend(updates?.into_iter().map(serialized));
+        if self.skips_unreadable || self.merge.is_shown(index, record.offset) {
+            return Err(error);
+        }
+        if needs_earlier_rows(&self.planned.plan) {
+            self.captured.defer(index, key.flatten(), record.offset, error)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a partition is read up to the query's start at `next`, and a row at that start is unknown.
+    fn check_earlier_rows(&self, index: usize, next: i64) -> Result<()> {
+        if self.merge.is_shown(index, next)
+            && let Some((offset, error)) = self.captured.first_deferred(index)
+        {
+            let cursor = &self.subscription.partitions[index];
+            return Err(error.at(cursor.topic, cursor.partition, *offset));
         }
         Ok(())
     }
@@ -523,6 +552,14 @@ fn keeps_tables(plan: &Plan) -> bool {
 fn looks_rows_up(plan: &Plan) -> bool {
     let is_lookup = |step: &Step| matches!(&step.operation, Operation::Join(join) if join.within.is_none());
     plan.root.steps().into_iter().any(|step| is_lookup(step) && needs_order(step))
+}
+
+/// Whether the results of a table's change depend on other rows, or on the one that it replaces.
+fn needs_earlier_rows(plan: &Plan) -> bool {
+    let passes_on = |operation: &Operation| {
+        matches!(operation, Operation::Scan(..) | Operation::Project(_) | Operation::Repartition)
+    };
+    !plan.root.steps().iter().all(|step| passes_on(&step.operation))
 }
 
 /// Whether a plan has a window or a join.

@@ -2,6 +2,9 @@
 //!
 //! They are kept only while they fit into the query's memory. A larger table is still streamed, up to the first event
 //! that needs them.
+//!
+//! An event from before the query's start may fail, and be overwritten by a later one. So its error is *deferred* until
+//! its partition has been read up to that start.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +12,11 @@ use highwater_sql_expr::value::weight;
 use highwater_streams_engine::{CapturedChange, Error, Record, Result};
 
 use crate::codec::debezium::Event;
+use crate::records::RecordError;
 use crate::topology::{Key, Row};
 
 const ENTRY_BYTES: usize = 100;
+const DEFERRED_BYTES: usize = 500;
 const FORGOTTEN: &str =
     "the event needs earlier rows, which exceed half of highwater.query.memory.bytes. Use a persistent query";
 
@@ -20,17 +25,34 @@ pub(super) struct CapturedRows {
     rows: Option<BTreeMap<usize, BTreeMap<Key, Row>>>,
     /// The columns that the events of each partition have had.
     columns: BTreeMap<usize, Vec<u8>>,
+    /// Offsets and errors, by partition and key. Only a truncation overwrites an event without a key.
+    deferred: BTreeMap<(usize, Key), (i64, RecordError)>,
     bytes: usize,
     bytes_max: usize,
 }
 
 impl CapturedRows {
     pub fn new(bytes_max: usize) -> Self {
-        Self { rows: Some(BTreeMap::new()), columns: BTreeMap::new(), bytes: 0, bytes_max }
+        Self { rows: Some(BTreeMap::new()), columns: BTreeMap::new(), deferred: BTreeMap::new(), bytes: 0, bytes_max }
     }
 
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.deferred.len() * DEFERRED_BYTES
+    }
+
+    /// Keeps the error of an event until a later one overwrites it. Fails with it if there is no memory left.
+    pub fn defer(&mut self, index: usize, key: Key, offset: i64, error: RecordError) -> Result<(), RecordError> {
+        if self.deferred.len() * DEFERRED_BYTES > self.bytes_max {
+            return Err(error);
+        }
+        self.deferred.insert((index, key), (offset, error));
+        Ok(())
+    }
+
+    /// The offset and the error of a partition's first event that has failed and was not overwritten.
+    pub fn first_deferred(&self, index: usize) -> Option<&(i64, RecordError)> {
+        let failures = self.deferred.range((index, None)..(index + 1, None)).map(|(_, failure)| failure);
+        failures.min_by_key(|(offset, _)| *offset)
     }
 
     /// The updates that an event makes. Its topic has this many `partitions`.
@@ -44,7 +66,10 @@ impl CapturedRows {
         let columns = self.columns.entry(index).or_default();
         let Some(all) = &mut self.rows else {
             return match event.change(&|| Err(Error::record(FORGOTTEN)), partitions, columns)? {
-                CapturedChange::Row(row) => Ok(vec![Record::new(key, row, timestamp)]),
+                CapturedChange::Row(row) => {
+                    self.set_row(index, &key, None);
+                    Ok(vec![Record::new(key, row, timestamp)])
+                }
                 CapturedChange::Clear => Err(Error::record(FORGOTTEN)),
             };
         };
@@ -58,6 +83,7 @@ impl CapturedRows {
                 updates.push(Record::new(key, row, timestamp));
             }
             CapturedChange::Clear => {
+                self.deferred.retain(|(other, _), _| *other != index);
                 for (key, old) in std::mem::take(rows) {
                     self.bytes -= bytes_of(&key, &old);
                     updates.push(Record::new(key, None, timestamp));
@@ -71,7 +97,12 @@ impl CapturedRows {
         self.rows.as_ref()?.get(&index)?.get(key).cloned()
     }
 
+    /// Overwrites a key's row, and the error of its last event.
     pub fn set_row(&mut self, index: usize, key: &Key, row: Option<Row>) {
+        if key.is_some() && !self.deferred.is_empty() {
+            self.deferred.remove(&(index, key.clone()));
+        }
+
         let Some(all) = &mut self.rows else { return };
         let rows = all.entry(index).or_default();
         self.bytes -= rows.remove(key).map_or(0, |old| bytes_of(key, &old));

@@ -206,3 +206,24 @@ fn a_column_that_a_schema_drops_stops_the_queries_and_one_that_it_adds_does_not(
     assert_all_stop(&mut fixture, "no longer has the field V");
     assert_eq!(fixture.rows("SELECT n FROM t;").len(), 3);
 }
+
+/// Regression: such a query failed at every start, also after the snapshot that its error advises.
+#[test]
+fn a_push_query_from_now_fails_at_an_earlier_event_only_while_it_needs_that_row() {
+    let filtered = "SELECT * FROM t WHERE n > 0 EMIT CHANGES;";
+    for (id, event, header, repair) in [
+        (Some(1), json!({"op": "u", "after": {"n": "unreadable"}}), None, json!({"op": "d"})),
+        (Some(1), update(1, PLACEHOLDER), None, update(1, "long")),
+        (None, json!({"op": "t"}), REPLACE, json!({"op": "t"})),
+    ] {
+        let mut fixture = with_table(Venue::Interactive, "STRING", 2);
+        fixture.run("SET 'auto.offset.reset' = 'latest';");
+        send(&fixture, 0, id, &event, None);
+        send(&fixture, 0, Some(2), &update(1, "another row"), None);
+        assert_eq!(fixture.try_rows("SELECT * FROM t EMIT CHANGES;"), Ok(Vec::new()), "{event}");
+        assert!(fixture.try_rows(filtered).unwrap_err().starts_with("offset 0 of T-0"), "{event}");
+
+        send(&fixture, 0, id, &repair, header);
+        assert_eq!(fixture.try_rows(filtered), Ok(Vec::new()), "{event}");
+    }
+}
