@@ -68,16 +68,15 @@ impl Registry for Remote {
         Ok(unless_missing(definition, subject)?.is_some_and(|definition| definition.has_encryption_rules))
     }
 
-    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
+    fn ids(&self, subject: &str) -> Result<Vec<i32>, SerdeError> {
         let client = self.0.client();
         let versions = unless_missing(client.versions(subject, false), subject)?.unwrap_or_default();
-        for number in versions.into_iter().rev() {
+        let mut ids = Vec::new();
+        for number in versions {
             let version = unless_missing(client.version(subject, Version::Number(number), false), subject)?;
-            if version.is_some_and(|version| version.id == id) {
-                return Ok(true);
-            }
+            ids.extend(version.map(|version| version.id));
         }
-        Ok(false)
+        Ok(ids)
     }
 
     fn delete(&self, subject: &str) -> Result<(), SerdeError> {

@@ -244,14 +244,8 @@ impl Codec {
                 let codec = self.delimited.as_ref().expect("it has columns");
                 let value = codec.decode(bytes).map_err(SerdeError::new)?;
                 let former_names = &FieldAliases::new();
-                Conversion {
-                    writer: codec.schema(),
-                    reader: None,
-                    former_names,
-                    is_exact: false,
-                    has_dropped_columns: false,
-                }
-                .read(value, &self.read)
+                Conversion { writer: codec.schema(), reader: None, former_names, is_exact: false, dropped_fields: &[] }
+                    .read(value, &self.read)
             }
             Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
                 self.schemas.decode(bytes)

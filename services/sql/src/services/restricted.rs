@@ -66,8 +66,8 @@ impl Registry for Restricted {
         self.remote.latest(subject)
     }
 
-    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
-        self.remote.has_id(subject, id)
+    fn ids(&self, subject: &str) -> Result<Vec<i32>, SerdeError> {
+        self.remote.ids(subject)
     }
 
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32, SerdeError> {

@@ -133,6 +133,28 @@ pub(super) fn lacks_field(schema: &Schema, model: &Model, ty: &Type) -> bool {
     }
 }
 
+/// Adds the names of the fields of `ty`, at any depth, that a part of an earlier schema has and that of a later one lacks.
+pub(super) fn find_dropped(earlier: (&Schema, &Model), later: (&Schema, &Model), ty: &Type, dropped: &mut Vec<String>) {
+    match ty {
+        Type::Struct(fields) => {
+            for (name, ty) in fields {
+                let Some((_, old)) = field_of(earlier.0, earlier.1, name) else { continue };
+                match field_of(later.0, later.1, name) {
+                    Some((_, new)) => find_dropped((earlier.0, &old.ty), (later.0, &new.ty), ty, dropped),
+                    None if dropped.contains(name) => {}
+                    None => dropped.push(name.clone()),
+                }
+            }
+        }
+        Type::Array(ty) | Type::Map(_, ty) => {
+            if let Some((old, new)) = items_of(earlier.1).zip(items_of(later.1)) {
+                find_dropped((earlier.0, old), (later.0, new), ty, dropped);
+            }
+        }
+        _ => {}
+    }
+}
+
 /// The logical types of those parts of a schema that `ty` has.
 pub(super) fn logical_types(schema: &Schema, model: &Model, ty: &Type) -> ConnectSchema {
     let mut found = ConnectSchema { name: model.name.clone(), ..ConnectSchema::default() };

@@ -33,8 +33,8 @@ pub trait Registry: Send + Sync {
     fn has_encryption_rules(&self, _subject: &str, _id: Option<i32>) -> Result<bool> {
         Ok(false)
     }
-    /// Whether a live version of a subject has the schema with this id.
-    fn has_id(&self, subject: &str, id: i32) -> Result<bool>;
+    /// The ids of a subject's live versions, from the first to the latest.
+    fn ids(&self, subject: &str) -> Result<Vec<i32>>;
     /// Registers a schema, and returns its id.
     fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32>;
     /// Deletes a subject, if it exists. Its schemas keep their ids.
@@ -76,8 +76,8 @@ struct Reader {
     /// The reader's schema, if the writer's lacks a column or has field numbers.
     defaults: Option<ReaderSchema>,
     former_names: FieldAliases,
-    /// Whether a column that it lacks was dropped or renamed, rather than added later.
-    has_dropped_columns: bool,
+    /// The fields that it lacks because they were dropped or renamed, rather than added later.
+    dropped_fields: Vec<String>,
 }
 
 impl Schemas {
@@ -106,7 +106,7 @@ impl Schemas {
             reader: reader.defaults.as_ref(),
             former_names: &reader.former_names,
             is_exact,
-            has_dropped_columns: reader.has_dropped_columns,
+            dropped_fields: &reader.dropped_fields,
         };
         conversion.read(value, &self.read)
     }
@@ -231,22 +231,34 @@ impl Schemas {
             ParsedSchema::Avro(written) if lacks_field => written.field_aliases(),
             _ => FieldAliases::new(),
         };
-        let has_dropped_columns = match written_with {
+        let dropped_fields = match written_with {
             // Inferred columns are those of any record, so others may lack them.
-            _ if self.format.inferred.is_some() => false,
+            _ if self.format.inferred.is_some() => Vec::new(),
             Some(SchemaRef::Id(id)) if model::lacks_field(view, view.root(), &self.read) => {
-                !self.precedes_columns(*id)?
+                self.dropped_fields(view, *id)?
             }
-            _ => false,
+            _ => Vec::new(),
         };
-        Ok(Reader { decoding, defaults, former_names, has_dropped_columns })
+        Ok(Reader { decoding, defaults, former_names, dropped_fields })
     }
 
-    /// Whether a schema may be from before a column was added.
-    fn precedes_columns(&self, written_id: i32) -> Result<bool> {
-        let Some(id) = self.reader_id()? else { return Ok(true) };
-        let view = view_of(&self.fetch(SchemaRef::Id(id))?)?;
-        Ok(written_id < id && !model::lacks_field(&view, view.root(), &self.read))
+    /// The fields in use that a schema lacks, and that an earlier version of the subject has.
+    fn dropped_fields(&self, written: &Schema, written_id: i32) -> Result<Vec<String>> {
+        // Subjects share ids, so these give the order only of schemas that are no versions of this subject.
+        let ids = self.registry.ids(&self.subject)?;
+        let version_of = |id: i32| ids.iter().position(|other| *other == id);
+        let is_earlier = |id: &i32| {
+            let versions = version_of(*id).zip(version_of(written_id));
+            versions.map_or(*id < written_id, |(version, written_version)| version < written_version)
+        };
+
+        let mut dropped = Vec::new();
+        for id in ids.iter().copied().chain(self.format.schema_id).filter(is_earlier) {
+            // A version without a view has supplied no column.
+            let Ok(earlier) = view_of(&self.fetch(SchemaRef::Id(id))?) else { continue };
+            model::find_dropped((&earlier, earlier.root()), (written, written.root()), &self.read, &mut dropped);
+        }
+        Ok(dropped)
     }
 
     /// The schema that the columns come from, or for declared columns the subject's latest.

@@ -1,6 +1,10 @@
+use std::sync::Arc;
+
+use highwater_formats::framing::SchemaRef;
 use highwater_formats::{ParsedSchema, SchemaType};
 use serde_json::json;
 
+use super::{Codec, Part, Registry, Result};
 use crate::Platform as _;
 use crate::fixture::Fixture;
 
@@ -253,7 +257,7 @@ fn the_query_of_a_queries_file_rounds_no_number() {
 #[test]
 fn a_missing_column_stops_a_query_if_it_was_dropped_and_not_if_it_was_added() {
     let record = |name| json!({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0}]});
-    for (column, expected) in [("amount", true), ("cents", false)] {
+    for (column, expected) in [("amount", true), ("cents", false), ("not_yet_registered", false)] {
         let mut fixture = Fixture::default();
         let records = ["amount", "cents"].map(|name| framed(&fixture, SchemaType::Avro, &record(name), &[2]));
         fixture.produce_values("t", records);
@@ -262,6 +266,45 @@ fn a_missing_column_stops_a_query_if_it_was_dropped_and_not_if_it_was_added() {
         fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
         assert_eq!(fixture.has_stopped("COPY"), expected, "{column}");
     }
+}
+
+/// Regression: the order of ids was taken for that of versions, but another subject may have had a schema first.
+#[test]
+fn only_an_earlier_version_makes_a_column_a_dropped_one() {
+    /// A subject whose versions have falling ids.
+    struct Reversed(Arc<dyn Registry>);
+
+    impl Registry for Reversed {
+        fn schema(&self, schema: SchemaRef, subject: &str) -> Result<ParsedSchema> {
+            self.0.schema(schema, subject)
+        }
+
+        fn latest(&self, subject: &str) -> Result<Option<i32>> {
+            Ok(self.ids(subject)?.pop())
+        }
+
+        fn ids(&self, subject: &str) -> Result<Vec<i32>> {
+            Ok(self.0.ids(subject)?.into_iter().rev().collect())
+        }
+
+        fn register(&self, subject: &str, schema: &ParsedSchema) -> Result<i32> {
+            self.0.register(subject, schema)
+        }
+
+        fn delete(&self, subject: &str) -> Result<()> {
+            self.0.delete(subject)
+        }
+    }
+
+    let mut fixture = Fixture::default();
+    let record = |name| json!({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0}]});
+    let [second, first] = ["added", "dropped"].map(|name| framed(&fixture, SchemaType::Avro, &record(name), &[2]));
+    fixture.run("CREATE STREAM s (added INT, dropped INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='AVRO', PARTITIONS=1);");
+
+    let registry: Arc<dyn Registry> = Arc::new(Reversed(Arc::clone(&fixture.sandbox.services().registry)));
+    let codec = Codec::new(&fixture.sandbox.catalog().sources["S"], Part::Value, None, &registry).unwrap();
+    assert!(codec.decode(&first).is_ok());
+    assert!(codec.decode(&second).unwrap_err().to_string().contains("no longer has the field DROPPED"));
 }
 
 #[test]

@@ -28,8 +28,8 @@ pub(super) struct Conversion<'a> {
     pub former_names: &'a FieldAliases,
     /// Whether a conversion to a narrower type is an error.
     pub is_exact: bool,
-    /// Whether it is an error that the writer's schema lacks a column.
-    pub has_dropped_columns: bool,
+    /// The fields whose absence from the writer's schema is an error.
+    pub dropped_fields: &'a [String],
 }
 
 /// Has the names that its fields have in a writer's schema, and the defaults of those that are missing there.
@@ -104,7 +104,7 @@ impl<'a> Conversion<'a> {
                 Some((at, field)) => {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
-                None if self.has_dropped_columns => {
+                None if self.dropped_fields.contains(name) => {
                     let remedy = "give its new name an alias, or do not read the column";
                     return Err(SerdeError::new(format_args!("its schema no longer has the field {name}: {remedy}")));
                 }

@@ -44,8 +44,8 @@ impl Registry for Memory {
         Ok(self.schemas().iter().rposition(|(other, _)| other == subject).map(|at| at as i32 + 1))
     }
 
-    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
-        Ok(self.schemas().iter().zip(1..).any(|((name, _), known)| name == subject && id == known))
+    fn ids(&self, subject: &str) -> Result<Vec<i32>, SerdeError> {
+        Ok(self.schemas().iter().zip(1..).filter(|((name, _), _)| name == subject).map(|(_, id)| id).collect())
     }
 
     fn delete(&self, subject: &str) -> Result<(), SerdeError> {

@@ -54,7 +54,7 @@ fn has_schema(platform: &dyn Platform, subject: Option<&str>, id: Option<u64>) -
     let registry = &platform.services().registry;
     let id = id.map(|id| i32::try_from(id).unwrap_or(-1));
     match (subject, id) {
-        (Some(subject), Some(id)) => registry.has_id(subject, id).map_err(Error::new),
+        (Some(subject), Some(id)) => Ok(registry.ids(subject).map_err(Error::new)?.contains(&id)),
         (Some(subject), None) => Ok(registry.latest(subject).map_err(Error::new)?.is_some()),
         (None, Some(id)) => match registry.schema(SchemaRef::Id(id), "") {
             Err(error) if error.is_transient() => Err(Error::new(error)),

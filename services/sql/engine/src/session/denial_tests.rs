@@ -206,9 +206,9 @@ impl Registry for Guard {
         self.registry.register(subject, schema)
     }
 
-    fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
+    fn ids(&self, subject: &str) -> Result<Vec<i32>, SerdeError> {
         self.require("Subject", subject).map_err(SerdeError::transient)?;
-        self.registry.has_id(subject, id)
+        self.registry.ids(subject)
     }
 
     fn delete(&self, subject: &str) -> Result<(), SerdeError> {
