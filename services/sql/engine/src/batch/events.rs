@@ -11,11 +11,11 @@ use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{self as streams, RawRecord};
 
 use super::conditions::Conditions;
-use super::ranges::{RangeReader, Ranges};
+use super::ranges::RangeReader;
 use super::{ROW_BYTES, identity};
 use crate::codec::debezium::{self, UNAVAILABLE, UNORDERED, is_placeholder};
 use crate::records::{Decoded, Reader};
-use crate::topics::partition_count;
+use crate::topics::{filled_partitions, partition_count};
 use crate::{Platform, Reservation, Source};
 
 /// What one scan has found in some partitions.
@@ -27,8 +27,8 @@ pub struct ChangeEvents<'a> {
     truncations: BTreeMap<i32, (i64, bool)>,
     /// The columns that the events of each partition have had.
     columns: BTreeMap<i32, Vec<u8>>,
-    /// By partition and key.
-    incomplete: BTreeMap<(i32, Vec<u8>), Incomplete>,
+    /// By key and partition.
+    incomplete: BTreeMap<(Vec<u8>, i32), Incomplete>,
     bytes: usize,
     reservation: Reservation,
 }
@@ -46,6 +46,7 @@ pub struct CompletedRow {
 }
 
 struct Incomplete {
+    partition: i32,
     /// Only its offset and timestamp.
     record: RawRecord,
     key: Vec<Value>,
@@ -53,8 +54,16 @@ struct Incomplete {
     is_refilling: bool,
     /// The error if the event's schema has dropped a column.
     dropped_column: Option<streams::Error>,
-    /// The row before the event, as far as it is known.
-    previous: Option<Vec<Value>>,
+    /// By the position of a placeholder.
+    previous: BTreeMap<usize, Previous>,
+}
+
+/// What the last earlier event without a placeholder in a column has left there.
+struct Previous {
+    partition: i32,
+    timestamp: i64,
+    /// `None` if the row was deleted or is unreadable.
+    value: Option<Value>,
 }
 
 impl<'a> ChangeEvents<'a> {
@@ -90,7 +99,7 @@ impl<'a> ChangeEvents<'a> {
             Err(error) => return Err(error.at(&self.source.topic, partition, record.offset)),
         };
 
-        let place = (partition, identity(&key));
+        let place = (identity(&key), partition);
         self.bytes -= self.incomplete.remove(&place).map_or(0, |replaced| replaced.bytes());
         let Some(row) = row else { return Ok(false) };
 
@@ -102,7 +111,7 @@ impl<'a> ChangeEvents<'a> {
 
         let is_refilling = debezium::is_refilling(record);
         let record = RawRecord { offset: record.offset, timestamp: record.timestamp, ..RawRecord::default() };
-        let event = Incomplete { record, key, row, is_refilling, dropped_column, previous: None };
+        let event = Incomplete { partition, record, key, row, is_refilling, dropped_column, previous: BTreeMap::new() };
         self.bytes += event.bytes();
         self.incomplete.insert(place, event);
         self.reservation.resize(self.bytes).map(|()| true)
@@ -113,8 +122,8 @@ impl<'a> ChangeEvents<'a> {
         self.truncations.iter().map(|(partition, (offset, _))| (*partition, *offset)).collect()
     }
 
-    /// Completes the rows that it has taken, after all records of `ranges`.
-    pub(super) fn complete(mut self, ranges: &Ranges, conditions: &Conditions<'_>) -> Result<Vec<CompletedRow>> {
+    /// Completes the rows that it has taken, after all records of its partitions.
+    pub(super) fn complete(mut self, conditions: &Conditions<'_>) -> Result<Vec<CompletedRow>> {
         let source = self.source;
         let topic = &source.topic;
         for (partition, (offset, is_of_replacement)) in &self.truncations {
@@ -124,19 +133,25 @@ impl<'a> ChangeEvents<'a> {
         }
 
         let truncations = self.truncations();
-        self.incomplete.retain(|(partition, _), event| {
+        self.incomplete.retain(|(_, partition), event| {
             conditions.admit_key(&event.key) && truncations.get(partition).is_none_or(|at| *at < event.record.offset)
         });
-        for ((partition, _), event) in &self.incomplete {
+        for ((_, partition), event) in &self.incomplete {
             if let Some(error) = &event.dropped_column {
                 fail!("offset {} of {topic}-{partition}: {error}", event.record.offset);
             }
         }
-        self.find_previous_rows(ranges)?;
+        self.find_previous_rows()?;
 
         let mut rows = Vec::new();
-        for ((partition, key), Incomplete { record, mut row, is_refilling, previous, .. }) in self.incomplete {
-            let is_complete = debezium::fill(&mut row, previous);
+        for ((key, partition), Incomplete { record, mut row, is_refilling, previous, .. }) in self.incomplete {
+            for (at, previous) in previous {
+                if let Some(value) = previous.value {
+                    row[at] = value;
+                }
+            }
+
+            let is_complete = !row.iter().any(is_placeholder);
             if !is_complete && !is_refilling {
                 fail!("offset {} of {topic}-{partition}: {UNAVAILABLE}", record.offset);
             }
@@ -145,57 +160,85 @@ impl<'a> ChangeEvents<'a> {
         Ok(rows)
     }
 
-    fn find_previous_rows(&mut self, ranges: &Ranges) -> Result<()> {
-        let mut ends = BTreeMap::new();
-        for ((partition, _), event) in &self.incomplete {
-            let end = ends.entry(*partition).or_insert(0);
-            *end = event.record.offset.max(*end);
-        }
-
-        let mut wanted = Ranges::new();
-        for (partition, offsets) in ranges {
-            let start = self.truncations.get(partition).map_or(offsets.start, |(offset, _)| offset + 1);
-            if let Some(end) = ends.get(partition).filter(|end| start < **end) {
-                wanted.push((*partition, start..*end));
-            }
-        }
-        if wanted.is_empty() {
+    /// Reads all partitions, since a key's earlier events are in another one after their number has grown.
+    fn find_previous_rows(&mut self) -> Result<()> {
+        if self.incomplete.is_empty() {
             return Ok(());
         }
 
+        let topic = &self.source.topic;
         let now_ms = self.platform.services().environment.now_ms();
-        let mut fetcher = RangeReader::new(self.platform, self.source, wanted, now_ms)?;
+        let ranges = filled_partitions(self.platform, topic, partition_count(self.platform, topic)?)?;
+        let mut fetcher = RangeReader::new(self.platform, self.source, ranges, now_ms)?;
         while !fetcher.has_ended() {
             let Some((partition, records)) = fetcher.poll()? else { continue };
             for record in &records {
-                self.add_previous(partition, record);
+                if self.reader.is_truncation(record) {
+                    self.truncate_previous(partition, record);
+                } else {
+                    self.add_previous(partition, record);
+                }
             }
             self.reservation.resize(self.bytes)?;
         }
         Ok(())
     }
 
+    fn truncate_previous(&mut self, partition: i32, truncation: &RawRecord) {
+        for event in self.incomplete.values_mut().filter(|event| event.follows(partition, truncation)) {
+            self.bytes -= event.bytes();
+            for previous in event.previous.values_mut().filter(|previous| previous.partition == partition) {
+                previous.value = None;
+            }
+            self.bytes += event.bytes();
+        }
+    }
+
     fn add_previous(&mut self, partition: i32, record: &RawRecord) {
         let Ok(Some(key)) = self.reader.table_key(record) else { return };
-        let Some(event) = self.incomplete.get_mut(&(partition, identity(&key))) else { return };
-        if record.offset >= event.record.offset {
-            return;
+        let key = identity(&key);
+        for (_, event) in self.incomplete.range_mut((key.clone(), 0)..=(key, i32::MAX)) {
+            if event.follows(partition, record) {
+                let row = self.reader.read(partition, record).ok().and_then(|decoded| decoded.row);
+                self.bytes -= event.bytes();
+                event.add_previous(partition, record.timestamp, row.as_deref());
+                self.bytes += event.bytes();
+            }
         }
-
-        // After an unreadable event the values are unknown.
-        self.bytes -= event.bytes();
-        let mut row = self.reader.read(partition, record).ok().and_then(|decoded| decoded.row);
-        if let Some(row) = &mut row {
-            debezium::fill(row, event.previous.take());
-        }
-        event.previous = row;
-        self.bytes += event.bytes();
     }
 }
 
 impl Incomplete {
+    /// Whether it comes after a record. Between partitions, the timestamps decide.
+    fn follows(&self, partition: i32, record: &RawRecord) -> bool {
+        if partition == self.partition {
+            record.offset < self.record.offset
+        } else {
+            record.timestamp <= self.record.timestamp
+        }
+    }
+
+    /// Gets the earlier events of its key, those of each partition in their order. A deletion has no `row`, and
+    /// neither has an unreadable event.
+    fn add_previous(&mut self, partition: i32, timestamp: i64, row: Option<&[Value]>) {
+        // Its own partition wins a tie.
+        let own = self.partition;
+        let is_superseded = |known: &Previous| {
+            known.partition == partition || (known.timestamp, known.partition == own) < (timestamp, partition == own)
+        };
+
+        for (at, column) in self.row.iter().enumerate() {
+            let value = row.and_then(|row| row.get(at));
+            let is_wanted = is_placeholder(column) && !value.is_some_and(is_placeholder);
+            if is_wanted && self.previous.get(&at).is_none_or(is_superseded) {
+                self.previous.insert(at, Previous { partition, timestamp, value: value.cloned() });
+            }
+        }
+    }
+
     fn bytes(&self) -> usize {
-        let values = self.key.iter().chain(&self.row).chain(self.previous.iter().flatten());
+        let values =
+            self.key.iter().chain(&self.row).chain(self.previous.values().flat_map(|previous| &previous.value));
         let message_bytes = self.dropped_column.as_ref().map_or(0, |error| error.problem().len());
         ROW_BYTES + size_of::<Self>() + message_bytes + values.map(weight).sum::<usize>()
     }

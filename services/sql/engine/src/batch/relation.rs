@@ -250,9 +250,9 @@ impl Decoder<'_> {
         }
     }
 
-    /// The rows within the restrictions that `events` has taken care of, once it has had all records of `ranges`.
-    pub fn complete(&self, events: ChangeEvents<'_>, ranges: &Ranges) -> Result<Vec<CompletedRow>> {
-        events.complete(ranges, &self.conditions)
+    /// The rows within the restrictions that `events` has taken care of, once it has had all records of its partitions.
+    pub fn complete(&self, events: ChangeEvents<'_>) -> Result<Vec<CompletedRow>> {
+        events.complete(&self.conditions)
     }
 
     fn skip(&self, partition: i32, record: &RawRecord, error: &RecordError) -> Result<()> {

@@ -42,7 +42,7 @@ impl Executor<'_> {
 
         let reader = Reader::new(source, columns, false, &self.platform.services().registry)?;
         let ranges = ranges(self.platform, source, &conditions, &self.ends)?;
-        let fetcher = RangeReader::new(self.platform, source, ranges.clone(), self.began_ms)?;
+        let fetcher = RangeReader::new(self.platform, source, ranges, self.began_ms)?;
         let emit = |partition, record: &RawRecord, sink: Sink<'_>| match reader.read(partition, record) {
             Ok(decoded) => decoded.row.map_or(MORE, sink),
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
@@ -71,7 +71,7 @@ impl Executor<'_> {
             let truncations = events.truncations();
             last.by_key
                 .retain(|_, (partition, record)| truncations.get(partition).is_none_or(|at| *at < record.offset));
-            for row in events.complete(&ranges, &conditions)? {
+            for row in events.complete(&conditions)? {
                 completed.insert((row.partition, row.record.offset), row.row);
                 last.add(row.key, row.partition, row.record)?;
             }

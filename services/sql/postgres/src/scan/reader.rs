@@ -206,7 +206,7 @@ impl Reader {
         if fetcher.has_ended() {
             if let Some(events) = events {
                 self.truncations.extend(events.truncations());
-                for row in decoder.complete(events, &self.scan.ranges)? {
+                for row in decoder.complete(events)? {
                     self.add_completed(row)?;
                 }
             }

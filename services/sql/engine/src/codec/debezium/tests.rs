@@ -18,6 +18,7 @@ fn with_table(venue: Venue, ty: &str, partitions: i32) -> Fixture {
 
 fn send(fixture: &Fixture, partition: i32, id: Option<i32>, event: &serde_json::Value, header: Option<&str>) {
     let record = RawRecord {
+        timestamp: event["ts_ms"].as_i64().unwrap_or(0),
         key: id.map(|id| json!({"id": id}).to_string().into()),
         value: Some(event.to_string().into()),
         headers: header.map(|name| (name.to_owned(), None)).into_iter().collect(),
@@ -226,4 +227,15 @@ fn a_push_query_from_now_fails_at_an_earlier_event_only_while_it_needs_that_row(
         send(&fixture, 0, id, &repair, header);
         assert_eq!(fixture.try_rows(filtered), Ok(Vec::new()), "{event}");
     }
+}
+
+/// Regression: after partitions were added, only the key's new one was searched.
+#[test]
+fn a_plain_query_takes_a_large_value_from_the_latest_event_in_any_partition() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 3);
+    let events = [(0, "first"), (1, "second"), (0, PLACEHOLDER), (2, PLACEHOLDER)];
+    for ((partition, value), time) in events.into_iter().zip(1..) {
+        send(&fixture, partition, Some(1), &json!({"op": "u", "after": {"n": time, "v": value}, "ts_ms": time}), None);
+    }
+    assert_eq!(fixture.rows("SELECT * FROM t;"), ["1|4|second"]);
 }
