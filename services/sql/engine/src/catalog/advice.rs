@@ -73,8 +73,18 @@ impl PersistentQuery {
             _ if fault == Fault::KeysMisplaced => {
                 format!("run SET '{REPARTITION_PROPERTY}' = 'true'; and then, {}", self.how_to_start_over())
             }
+            // The new query finds no large value of a key that has moved.
+            _ if fault == Fault::PartitionsChanged && self.reads_change_events() => format!(
+                "send the table's rows again with `highwater connect snapshot`, and let the new query skip the earlier \
+                 updates that lack a large value. Then, {}",
+                self.how_to_start_over()
+            ),
             _ => self.how_to_start_over(),
         }
+    }
+
+    fn reads_change_events(&self) -> bool {
+        self.plan().is_ok_and(|plan| plan.root.sources().iter().any(|source| source.value.encoding.is_debezium()))
     }
 
     fn while_paused(&self, command: &str) -> String {
@@ -109,6 +119,19 @@ impl PersistentQuery {
 mod tests {
     use super::*;
     use crate::fixture::Fixture;
+
+    #[test]
+    fn the_advice_for_added_partitions_names_a_snapshot_only_for_change_events() {
+        for (format, expected) in [("DEBEZIUM_JSON", true), ("JSON", false)] {
+            let mut fixture = Fixture::default();
+            fixture.run(&format!(
+                "CREATE TABLE t (id INT PRIMARY KEY, v STRING) WITH (VALUE_FORMAT='{format}', PARTITIONS=1);
+                 CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM t;"
+            ));
+            let advice = fixture.query_of("COPY").advice(Fault::PartitionsChanged, &Remedy::Reset, "g");
+            assert_eq!(advice.contains("connect snapshot"), expected, "{advice}");
+        }
+    }
 
     #[test]
     fn the_advice_for_lost_state_can_be_run_and_counts_each_record_once() {
