@@ -16,8 +16,8 @@ use serde_json::Value;
 
 use crate::fixture::Fixture;
 use crate::{
-    Access, Authority, Catalog, Change, Discard, Feed, LogEntry, NewTopic, Owner, Platform, QueryStatus, Registry,
-    Sandbox, Services, Session, Settings, TopicInfo,
+    Access, Authority, Catalog, Change, Discard, Feed, LogEntry, NewTopic, Owner, Platform, QueryState, QueryStatus,
+    Registry, Sandbox, Services, Session, Settings, TopicInfo,
 };
 
 /// `S` has the schema 1, and `HIDDEN` the schema 2.
@@ -118,6 +118,8 @@ struct Guarded {
     services: Services,
     /// Set if the brokers identify it.
     caller: Option<Owner>,
+    /// If set, the state of all queries.
+    state: Option<QueryState>,
 }
 
 struct Guard {
@@ -162,6 +164,7 @@ impl Guarded {
             services: Services { environment, registry: guard.clone() },
             guard,
             caller: None,
+            state: None,
         }
     }
 
@@ -232,7 +235,8 @@ impl Platform for Guarded {
     }
 
     fn status(&self, query: &str) -> QueryStatus {
-        self.sandbox.status(query)
+        let status = self.sandbox.status(query);
+        QueryStatus { state: self.state.clone().unwrap_or(status.state), ..status }
     }
 
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows> {

@@ -101,13 +101,16 @@ impl<'a> Describer<'a> {
         let id = &query.id;
         let mut status = self.platform.status(id);
 
-        // The cause of a stop may have a value of the record.
-        if let Some(culprit) = &status.culprit
+        // The cause may have a value of a record, also without a culprit, as when a dead letter is rejected.
+        if matches!(status.state, QueryState::Failed(_))
             && self.platform.authority().is_some()
             && handling::authorize_inputs(self.platform, query).is_err()
         {
             let problem = "only those who may read its sources see the cause";
-            status.state = QueryState::Failed(query.explain_stop(culprit, problem));
+            status.state = QueryState::Failed(match &status.culprit {
+                Some(culprit) => query.explain_stop(culprit, problem),
+                None => format!("the query has failed: {problem}"),
+            });
         }
 
         let runs_all_tasks = status.total_tasks > 0 && status.tasks.len() == status.total_tasks;

@@ -9,7 +9,8 @@ use super::Guarded;
 use crate::fixture::Rows;
 use crate::session::authorizer::{NAMES_MAX, QUERIES_MAX};
 use crate::{
-    Authority, Change, NewTopic, Owner, Permission, PersistentQuery, Platform as _, Session, Settings, Source,
+    Authority, Change, NewTopic, Outcome, Owner, Permission, PersistentQuery, Platform as _, QueryState, Session,
+    Settings, Source,
 };
 
 const QUERY: &str = "CSAS_COPY_4";
@@ -102,6 +103,21 @@ fn a_dead_letter_needs_the_permission_for_the_topic_of_its_record() {
         let text = format!("PRINT '{topic}' FROM BEGINNING");
         Session::new(Settings::default()).execute(&platform, split(&text).unwrap()[0], &[], &mut printed).unwrap();
         assert_eq!(printed.rows.len(), expected, "{more}");
+    }
+}
+
+/// Regression: the error about a rejected dead letter has no culprit, and showed its record's value to all.
+#[test]
+fn the_cause_of_any_failure_needs_the_permission_for_the_sources() {
+    for (permission, is_shown) in [("Read S", true), ("Read COPY", false)] {
+        let state = Some(QueryState::Failed("'secret' is no INT; its dead letter cannot be written".to_owned()));
+        let platform = Guarded { state, ..bob([permission].into()) };
+        for text in ["SHOW QUERIES", "EXPLAIN CSAS_COPY_4", "DESCRIBE copy"] {
+            let piece = split(text).unwrap()[0];
+            let outcome = Session::new(Settings::default()).execute(&platform, piece, &[], &mut Rows::default());
+            let Ok(Outcome::Entity(entity)) = outcome else { panic!("{text} has no response") };
+            assert_eq!(entity.0.to_string().contains("secret"), is_shown, "{text}");
+        }
     }
 }
 
