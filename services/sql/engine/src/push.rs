@@ -29,6 +29,7 @@ use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
 use crate::chains::needs_order;
+use crate::codec::debezium;
 use crate::plan::{Operation, Step};
 use crate::planner::StreamingPlan;
 use crate::records::RecordError;
@@ -393,17 +394,18 @@ impl<'a> PushQuery<'a> {
     /// Fails with the error of one of Debezium's events, unless that is from before the query's start.
     fn handle_failed_event(&mut self, index: usize, record: &RawRecord, error: RecordError) -> Result<(), RecordError> {
         let Cursor { topic, partition, .. } = self.subscription.partitions[index];
-        let skipped = self.scanners[topic].skipped_row(partition, record, &|key| Ok(self.captured.row(index, key)));
-        let (key, row) = skipped.map_err(|error| RecordError::new(None, SerdeError::transient(error)))?.unzip();
-        if let Some(key) = &key {
-            self.captured.set_row(index, key, row);
+        let mut key = None;
+        if let Some((own_key, row)) = self.scanners[topic].skipped_row(partition, record)? {
+            key = own_key;
+            let row = debezium::filled(row, self.captured.row(index, &key));
+            self.captured.set_row(index, &key, Some(row));
         }
 
         if self.skips_unreadable || self.merge.is_shown(index, record.offset) {
             return Err(error);
         }
         if needs_earlier_rows(&self.planned.plan) {
-            self.captured.defer(index, key.flatten(), record.offset, error)?;
+            self.captured.defer(index, key, record.offset, error)?;
         }
         Ok(())
     }

@@ -71,8 +71,9 @@ impl Event {
         match self {
             Self::Truncation { is_of_replacement } if is_of_replacement || partitions == 1 => Ok(CapturedChange::Clear),
             Self::Truncation { .. } => Err(streams::Error::record(UNORDERED)),
-            Self::Update { row: Some(mut row), is_refilling, .. } if row.0.iter().any(is_placeholder) => {
-                let is_complete = fill(&mut row.0, previous()?.map(|previous| previous.0));
+            Self::Update { row: Some(row), is_refilling, .. } if row.0.iter().any(is_placeholder) => {
+                let row = filled(row, previous()?);
+                let is_complete = !row.0.iter().any(is_placeholder);
                 if !is_complete && !is_refilling {
                     return Err(streams::Error::record(UNAVAILABLE));
                 }
@@ -151,14 +152,14 @@ pub(crate) fn is_refilling(record: &RawRecord) -> bool {
     record.headers.iter().any(|(name, _)| name == "__highwater.refilling")
 }
 
-/// Replaces the placeholders of a row with the values of the previous one. Returns whether none is left.
-pub(crate) fn fill(row: &mut [Value], previous: Option<Vec<Value>>) -> bool {
-    for (column, previous) in row.iter_mut().zip(previous.unwrap_or_default()) {
+/// Replaces the placeholders of a row with the values of the previous one, as far as that has them.
+pub(crate) fn filled(mut row: Row, previous: Option<Row>) -> Row {
+    for (column, previous) in row.0.iter_mut().zip(previous.unwrap_or_default().0) {
         if is_placeholder(column) {
             *column = previous;
         }
     }
-    !row.iter().any(is_placeholder)
+    row
 }
 
 /// Whether a column is the [`PLACEHOLDER`]. An array or a map has it as its only element, or has a number for each byte.

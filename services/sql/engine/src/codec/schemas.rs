@@ -256,7 +256,12 @@ impl Schemas {
         for id in ids.iter().copied().chain(self.format.schema_id).filter(is_earlier) {
             // A version without a view has supplied no column.
             let Ok(earlier) = view_of(&self.fetch(SchemaRef::Id(id))?) else { continue };
-            model::find_dropped((&earlier, earlier.root()), (written, written.root()), &self.read, &mut dropped);
+            model::find_dropped(
+                (earlier.as_ref(), earlier.root()),
+                (written, written.root()),
+                &self.read,
+                &mut dropped,
+            );
         }
         Ok(dropped)
     }

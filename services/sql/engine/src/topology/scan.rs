@@ -12,7 +12,7 @@ use std::sync::Arc;
 use highwater_serdes::{Data as _, SerdeError};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::{self as streams, RawRecord, Record};
+use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
 use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, is_placeholder};
@@ -71,14 +71,9 @@ impl Scanner {
         Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record), presence }, timestamp))
     }
 
-    /// The key of one of Debezium's events that is skipped, and the row that its next event builds on. That has no
-    /// columns if the event is unreadable. `None` for a deletion, and without a readable key.
-    pub fn skipped_row(
-        &self,
-        partition: i32,
-        record: &RawRecord,
-        previous: &dyn Fn(&Key) -> streams::Result<Option<Row>>,
-    ) -> streams::Result<Option<(Key, Row)>> {
+    /// The key and the row of one of Debezium's events that is skipped. The row has no columns if it is unreadable.
+    /// `None` for a deletion, and without a readable key.
+    pub fn skipped_row(&self, partition: i32, record: &RawRecord) -> Result<Option<(Key, Row)>, RecordError> {
         let keeps_nulls = true;
         let parts = unless_unreadable(self.reader.key(record.key.as_deref()))?;
         let key = parts.and_then(|parts| self.key_encoding.key_of(&parts, keeps_nulls));
@@ -89,9 +84,7 @@ impl Scanner {
         let Some(decoded) = unless_unreadable(self.reader.read(partition, record))? else {
             return Ok(Some((key, Row::default())));
         };
-        let Some(mut row) = decoded.row else { return Ok(None) };
-        debezium::fill(&mut row, previous(&key)?.map(|previous| previous.0));
-        Ok(Some((key, Row(row))))
+        Ok(decoded.row.map(|row| (key, Row(row))))
     }
 
     pub fn is_debezium(&self) -> bool {
@@ -178,7 +171,8 @@ impl Assembly<'_> {
             events.apply_captured(
                 &format!("{name}-events"),
                 |event, previous, partitions, columns| event.change(previous, partitions, columns),
-                move |partition, record, previous| rescanner.skipped_row(partition, record, previous),
+                move |partition, record| Ok(rescanner.skipped_row(partition, record).map_err(SerdeError::from)?),
+                debezium::filled,
             )
         } else {
             self.builder.decoded(&source.topic, is_table, move |partition, record| {
@@ -200,10 +194,10 @@ impl Assembly<'_> {
 }
 
 /// Keeps only the errors that are not the record's fault.
-fn unless_unreadable<T>(outcome: Result<T, RecordError>) -> Result<Option<T>, SerdeError> {
+fn unless_unreadable<T>(outcome: Result<T, RecordError>) -> Result<Option<T>, RecordError> {
     match outcome {
         Ok(read) => Ok(Some(read)),
         Err(error) if error.is_skippable() => Ok(None),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }

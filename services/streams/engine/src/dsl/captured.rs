@@ -36,8 +36,8 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
     /// The updates that a topic's events make. `decide` gets an event, a way to read its key's row, the number of the
     /// topic's partitions, and a note for the partition's later events. The stream must be that topic's source.
     ///
-    /// A skipped record makes no update, but later events must not build on the row before it. So `skipped` gets its
-    /// partition, the record and a way to read rows, and returns the row to store. The default row has no known value.
+    /// A skipped record makes no update, but later events must not build on the row before it. So `skipped` reads its
+    /// key and row, and `complete` adds what that takes from the previous row. The default row has no known value.
     #[doc(hidden)]
     pub fn apply_captured<W: Data + Default>(
         &self,
@@ -46,7 +46,8 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
         + Send
         + Sync
         + 'static,
-        skipped: impl Fn(i32, &Fetched, &dyn Fn(&K) -> Result<Option<W>>) -> Result<Option<(K, W)>> + Send + Sync + 'static,
+        skipped: impl Fn(i32, &Fetched) -> Result<Option<(K, W)>> + Send + Sync + 'static,
+        complete: fn(W, Option<W>) -> W,
     ) -> Stream<K, Option<W>> {
         let store = self.builder.store(name, Shape::Plain, "captured");
         let updates: Stream<K, Option<W>> = self.then(&format!("table {name}"), &[store], move |cx, node, record| {
@@ -80,11 +81,10 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
         });
 
         let on_skip = move |cx: &mut Context<'_>, record: &Fetched| -> Result<()> {
-            let stored = |key: &K| -> Result<Option<W>> {
-                Ok(cx.get::<W>(store, &join(&[ROW, &cx.bytes(key)?]))?.map(|(row, _)| row))
-            };
-            let Some((key, row)) = skipped(cx.partition, record, &stored)? else { return Ok(()) };
-            keep_skipped(cx, store, &key, row, record.timestamp)
+            let Some((key, row)) = skipped(cx.partition, record)? else { return Ok(()) };
+            let row_key = join(&[ROW, &cx.bytes(&key)?]);
+            let previous = cx.get::<W>(store, &row_key)?.map(|(row, _)| row);
+            keep_skipped(cx, store, &row_key, complete(row, previous), record.timestamp)
         };
         self.builder.edit(self.node, |node| {
             node.source.as_mut().expect("events come from a source").on_skip = Some(Box::new(on_skip));
@@ -96,16 +96,15 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
 }
 
 /// Stores the row of a skipped event. Its size may be why it has failed, and then its values become unknown.
-fn keep_skipped<K: Data, W: Data + Default>(
+fn keep_skipped<W: Data + Default>(
     cx: &mut Context<'_>,
     store: StoreId,
-    key: &K,
+    row_key: &Blob,
     row: W,
     timestamp: i64,
 ) -> Result<()> {
     for row in [row, W::default()] {
-        let row_key = join(&[ROW, &cx.bytes(key)?]);
-        match cx.put(store, row_key, Some(&row), timestamp) {
+        match cx.put(store, row_key.clone(), Some(&row), timestamp) {
             Err(error) if error.kind() == ErrorKind::Record => cx.failure = DropReason::Failed,
             outcome => return outcome,
         }
@@ -146,7 +145,8 @@ mod tests {
                     CapturedChange::Row(Some(event + previous()?.unwrap_or(0)))
                 })
             },
-            |_, _, _| Ok(None),
+            |_, _| Ok(None),
+            |row, _| row,
         );
         sums.to("out");
         let mut driver = TestDriver::new(&builder.build().unwrap()).unwrap();
