@@ -33,7 +33,8 @@ class Durability(unittest.TestCase):
                     self.assertTrue(line, "strace has ended")
                 yield
             finally:
-                tracer.terminate()
+                # It does not end on SIGTERM while it delays a killed process.
+                tracer.kill()
 
     def wait_until_written(self, text):
         wait_for("the written record", lambda: text in self.file.read_bytes(), interval=0.01)
