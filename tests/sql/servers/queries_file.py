@@ -22,6 +22,11 @@ def headless(broker: Broker, **edits: str) -> SqlServer:
     return SqlServer(broker, script=SCRIPT.format_map(original | edits))
 
 
+def create_topic(broker: Broker, name: str, policy: str) -> None:
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+    admin.create_topics([NewTopic(name, 1, config={"cleanup.policy": policy})])[name].result()
+
+
 def failure_at_start(server: SqlServer) -> str:
     ended = subprocess.run(server.command(), cwd=server.dir, capture_output=True, text=True, timeout=60, check=False)
     assert ended.returncode != 0, ended.stderr
@@ -57,13 +62,16 @@ def a_renamed_table_needs_another_topic(broker: Broker) -> None:
 def a_new_query_has_the_newest_layout_at_each_start(broker: Broker) -> None:
     script = """
     CREATE TABLE items (id INT PRIMARY KEY, g STRING) WITH (KAFKA_TOPIC='items', KEY_FORMAT='JSON',
-        VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1);
+        VALUE_FORMAT='DEBEZIUM_JSON');
     CREATE TABLE sizes AS SELECT g, SUM(1) AS n FROM items GROUP BY g;
     """
     sizes = "SELECT g, n FROM sizes WHERE n > 0 ORDER BY g;"
 
     def created(number: int, group: str | None) -> tuple[str, str]:
         return json.dumps({"id": number}), json.dumps({"op": "c", "after": {"id": number, "g": group}})
+
+    # A truncation has no key, so a compacted topic would reject it.
+    create_topic(broker, "items", "delete")
 
     # The second server finds that the query has started.
     with SqlServer(broker, script=script) as server, SqlServer(broker, script=script):
@@ -91,9 +99,7 @@ def a_dead_letter_behind_a_repartition_is_the_source_record(broker: Broker) -> N
 
 
 def a_query_that_has_started_without_a_stored_layout_keeps_the_oldest(broker: Broker) -> None:
-    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
-    log = NewTopic("_highwater-sql-default_query_CTAS_OLD-task-checkpoints", 1, config={"cleanup.policy": "compact"})
-    admin.create_topics([log])[log.topic].result()
+    create_topic(broker, "_highwater-sql-default_query_CTAS_OLD-task-checkpoints", "compact")
 
     script = declare("users", "k STRING PRIMARY KEY, g STRING", kind="TABLE")
     with SqlServer(broker, script=script + "CREATE TABLE old AS SELECT g, COUNT(*) n FROM users GROUP BY g;") as server:
@@ -115,7 +121,8 @@ def queries_continue_after_a_compatible_change_of_a_schema(broker: Broker) -> No
 
     def header(fields: list[dict]) -> bytes:
         schema = json.dumps({"type": "record", "name": "Tick", "fields": fields})
-        response = requests.post(f"{broker.registry}/subjects/ticks-value/versions", json={"schema": schema}, timeout=60)
+        url = f"{broker.registry}/subjects/ticks-value/versions"
+        response = requests.post(url, json={"schema": schema}, timeout=60)
         return struct.pack(">bi", 0, response.json()["id"])
 
     first = header([{"name": "v", "type": "int"}])
