@@ -1,5 +1,7 @@
 //! Regular expressions as Java's configurations use them.
 
+#![expect(clippy::disallowed_types, reason = "the cell belongs to one pattern, and is no global")]
+
 use std::sync::{Arc, OnceLock};
 
 use highwater_regex::{Regex, Replacement};
