@@ -7,6 +7,7 @@ pub(crate) mod batch;
 pub(crate) mod counts;
 mod input;
 mod late;
+mod misplaced;
 mod oddities;
 mod operator;
 
@@ -15,9 +16,10 @@ use std::time::Duration;
 
 use highwater_sim::rng::{Concern, Stream};
 use highwater_streams_engine::{Fault, RawRecord};
-use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario};
+use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario, Stop};
 
 use self::batch::{Event, Row};
+use self::misplaced::Misplaced;
 use self::oddities::Oddities;
 pub(crate) use self::oddities::is_large;
 pub(crate) use self::operator::Operator;
@@ -60,8 +62,7 @@ pub(crate) struct Job {
     pub partitions: i32,
     /// The inputs whose keys are placed by librdkafka's partitioner.
     crc32_inputs: &'static [&'static str],
-    /// Whether the last record is also sent to a second partition, as by another partitioner.
-    misplaces_key: bool,
+    misplaced: Option<Misplaced>,
     is_live: bool,
     intervention: Option<Intervention>,
 }
@@ -140,7 +141,7 @@ impl Job {
             oddities: Oddities::default(),
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
             crc32_inputs: &[],
-            misplaces_key: false,
+            misplaced: None,
             is_live: rng.chance(500),
             intervention: None,
         };
@@ -192,19 +193,19 @@ impl Job {
         }
 
         let is_checked = service == Service::Streams && self.is_direct() && self.partitions > 1;
-        self.misplaces_key = is_checked && self.replay.is_none() && self.intervention.is_none() && rng.chance(400);
+        if is_checked && self.replay.is_none() && self.intervention.is_none() && rng.chance(400) {
+            self.misplaced = Some(*rng.pick(&[Misplaced::First, Misplaced::Last]));
+        }
         self
     }
 
     /// Draws the input.
     pub fn scenario(&self, rng: &mut Stream) -> Scenario {
         let mut live = input::draw(self, rng);
-        let (closing, others) = live.split_last_mut().expect("there is a closing burst");
+        let (_, others) = live.split_last_mut().expect("there is a closing burst");
         self.oddities.add_to(others, rng);
-        if self.misplaces_key {
-            let mut copy = closing.records.last().expect("it has a record for each key").clone();
-            copy.partition = (copy.partition + 1) % self.partitions;
-            closing.records.push(copy);
+        if let Some(misplaced) = self.misplaced {
+            misplaced.add_to(&mut live, self.partitions);
         }
 
         // Amid faults an application seldom gets far enough ahead of a paused producer.
@@ -234,7 +235,7 @@ impl Job {
             outputs: [(OUTPUT.to_owned(), self.comparison())].into(),
             has_slow_closures: self.cost >= Duration::from_millis(30),
             intervention: self.intervention.clone(),
-            stop: self.misplaces_key.then_some(Fault::KeysMisplaced),
+            stop: self.misplaced.map(|_| Stop { fault: Fault::KeysMisplaced, check: misplaced::check }),
             ..Scenario::default()
         };
 

@@ -51,7 +51,7 @@ pub mod internal {
     pub use crate::comparison::Comparison;
     pub use crate::disk::Disk;
     pub use crate::run::Run;
-    pub use crate::scenario::{Burst, InputRecord, Outcome, Scenario};
+    pub use crate::scenario::{Burst, InputRecord, Outcome, Scenario, Stop};
     pub use crate::workload::{Application, Judge, Start, Workload, Written, without_faults};
 }
 

@@ -14,7 +14,7 @@ use crate::administrator::Administrator;
 use crate::consumer::Consumer;
 use crate::instance::Instance;
 use crate::producer::Producer;
-use crate::scenario::{Outcome, Scenario};
+use crate::scenario::{Outcome, Scenario, Stop};
 use crate::workload::Workload;
 
 const STREAM: u64 = 62_000;
@@ -150,6 +150,10 @@ impl<W: Workload> Run<W> {
             }
             Phase::Reading if is_quiet => self.judge(host),
             Phase::Stopping if self.instances.iter().all(Instance::is_stopped) => {
+                if let Some(unread) = self.judge_stop(host) {
+                    self.obstacle = unread;
+                    return;
+                }
                 self.consumer.stop(host);
                 self.producer.link.reset(host);
                 self.administrator.link().reset(host);
@@ -191,8 +195,25 @@ impl<W: Workload> Run<W> {
         }
     }
 
+    /// Checks what was committed before the scenario's stop, if it has one. Returns what must be read first.
+    fn judge_stop(&mut self, host: &mut Host<'_>) -> Option<String> {
+        let stop = self.scenario.stop?;
+        self.consumer.start(&self.scenario, host);
+        if let Some(unread) = self.consumer.unread() {
+            return Some(unread);
+        }
+
+        for topic in self.scenario.outputs.keys() {
+            let found: Vec<_> = self.consumer.records(topic).into_iter().map(|output| output.record).collect();
+            if let Err(problem) = (stop.check)(&found) {
+                host.require(false, "SameOutput", || format!("in {topic}, {problem}"));
+            }
+        }
+        None
+    }
+
     fn compare(&self) -> Result<(), String> {
-        if let Some(fault) = self.scenario.stop {
+        if let Some(Stop { fault, .. }) = self.scenario.stop {
             return Err(format!("no application has stopped with {fault:?}"));
         }
 
@@ -241,7 +262,7 @@ impl<W: Workload> Run<W> {
                 instance.delete_state();
             }
             for (application, error) in instance.run(is_wanted, &mut self.workload, host) {
-                if self.scenario.stop.is_some() && error.fault() == self.scenario.stop {
+                if self.scenario.stop.is_some_and(|stop| error.fault() == Some(stop.fault)) {
                     self.has_stopped = true;
                 } else {
                     self.administrator.handle_error(&application, &error, host);

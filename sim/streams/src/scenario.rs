@@ -59,12 +59,21 @@ pub struct Scenario {
     pub has_slow_closures: bool,
     /// What the administrator does unasked.
     pub intervention: Option<Intervention>,
-    /// The fault with which the input must stop an application. No output is compared then.
-    pub stop: Option<Fault>,
+    /// How the input must stop an application. Its check replaces the comparison of the outputs.
+    pub stop: Option<Stop>,
     /// Judges the counts of dropped records.
     pub count_check: Option<CountCheck>,
     /// By output: judges the dead letters.
     pub letter_checks: BTreeMap<String, LetterCheck>,
+}
+
+/// The end of an application that cannot process its input.
+#[derive(Clone, Copy)]
+pub struct Stop {
+    /// The fault with which it must end.
+    pub fault: Fault,
+    /// Gets the committed records of an output. Returns what is wrong.
+    pub check: fn(&[RawRecord]) -> Result<(), String>,
 }
 
 /// Records that are sent together.
