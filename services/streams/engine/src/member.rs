@@ -255,7 +255,7 @@ impl Member {
             }
         } else if self.placements.waits_for(id) {
             let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
-            self.placements.handle_response(now.mono, id, answer.as_ref(), shared, &mut self.output.key_homes)?;
+            self.placements.handle_response(now.mono, answer.as_ref(), shared)?;
         } else if self.destinations.waits_for(id) {
             self.handle_destinations(now, id, answer.as_ref(), out);
         } else if self.source_reader.waits_for(id) {

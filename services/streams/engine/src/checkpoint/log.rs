@@ -63,6 +63,12 @@ impl LoggedCommit {
     pub fn parse(value: &[u8]) -> Option<Self> {
         serde_json::from_slice(value).ok()
     }
+
+    /// Whether its task had dependents, and all of them are gone.
+    pub fn is_reset(&self, layout: &Layout) -> bool {
+        let has_survivor = (0..layout.names.len()).any(|topic| self.dependents.contains(&layout.short_id(topic)));
+        !self.dependents.is_empty() && !has_survivor
+    }
 }
 
 impl Graph {

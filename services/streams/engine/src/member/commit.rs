@@ -19,6 +19,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::records::RecordParts;
 
 use super::diagnosis::is_searchable;
+use super::placements::waits_in_vain;
 use super::replica::Role;
 use super::writer::{Phase, Sealed};
 use super::{GLOBALS, Member, Outbox, RETRY_PAUSE, shared_of};
@@ -63,12 +64,17 @@ impl Member {
         }
 
         let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
-        self.placements.maybe_ask(now.mono, shared, &self.client, &mut self.requests);
+        let transaction = &mut self.writer.transaction;
+        self.placements.review(now.mono, shared, transaction, &mut self.output.key_homes, &mut self.requests)?;
 
-        let transaction = &self.writer.transaction;
         let is_ready =
-            transaction.in_flight.is_empty() && transaction.letters.is_empty() && self.placements.allow_commit();
-        if is_ready && self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none() {
+            transaction.in_flight.is_empty() && transaction.letters.is_empty() && !transaction.has_new_placements;
+        let has_failed = if is_ready {
+            self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none()
+        } else {
+            waits_in_vain(now.mono, shared, &self.writer)
+        };
+        if has_failed {
             self.roll_back(now);
         }
         self.release(now);
@@ -241,8 +247,9 @@ impl Member {
             let pace = task.seal_progress(shared, &mut replica.state, &mut self.writer.transaction.ledger, now.mono)?;
             let changed = log_changes(shared, task, &mut replica.state, &mut self.output);
 
-            if task.take_new_placements() {
-                self.placements.note_sealed(shared, *id);
+            // Without a log there is no store and no repartition, in which the keys of two members could meet.
+            if task.take_new_placements() && shared.graph.checkpoint_log.is_some() {
+                self.writer.transaction.has_new_placements = true;
             }
 
             let committed = replica.snapshot(shared, pace);
@@ -262,7 +269,6 @@ impl Member {
         let transaction = std::mem::take(&mut self.writer.transaction);
         self.stats.note_commit(now.mono, &self.topology.0, &transaction.dropped, out);
         self.pace_commits(now.mono);
-        self.placements.note_commit();
 
         if sealed.iter().any(|sealed| sealed.has_advanced) {
             self.diagnosis.relax(now.mono, &mut self.output.rejections);

@@ -1,155 +1,188 @@
-//! Compares the placements of a member's keys with those that the other tasks of their sub-topology have committed.
+//! Compares the placements of a member's keys with those that the other tasks have committed.
 //!
-//! A transaction with a new [`Placement`](crate::task::Placement) reads the peers' checkpoints twice:
-//! * Before its commit, so that no result of a misplaced key becomes visible. This takes the offsets as they are, since a
-//!   dead peer's are unstable until its transaction times out.
-//! * After its commit, with stable offsets. Of two members that commit at the same time, one then sees the other.
+//! Every transaction writes its tasks' checkpoints to the checkpoint log before it commits, so that partition orders
+//! them. One with a new [`Placement`](crate::task::Placement) commits only when it has read the log up to its own first
+//! record, with `read_committed`. All earlier transactions have then ended, and it knows the placements of those that
+//! have committed.
 //!
-//! Placements change only with a task's first keys, so later transactions ask nothing.
+//! Invariants:
+//! * Of two transactions with conflicting placements, at most one commits.
+//! * A transaction waits only for earlier ones, so there is no deadlock.
+//!
+//! Placements change only with a task's first keys, so later transactions read nothing.
+//!
+//! Deliberately absent: the group's offsets, which a deposed coordinator reports out of date, and the member's
+//! consumer, which is suspended while uncommitted work fills the memory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use highwater_base::ids::CommandId;
+use bytes::Bytes;
+use highwater_base::ids::{CommandId, Offset};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Client, Target, admin};
-use highwater_wire::Uuid;
-use highwater_wire::offset_fetch::OffsetFetchRequest;
+use highwater_client_machine::admin::offsets::EARLIEST;
+use highwater_client_machine::{Answer, Isolation, Target, admin, decode_fetched};
+use highwater_wire::fetch::{FetchPartition, FetchTopic};
+use highwater_wire::list_offsets::ListOffsetsRequest;
+use highwater_wire::{ErrorCode, FetchRequest, Records, Uuid};
 
-use super::progress::widest_input;
-use super::{REVIEW_INTERVAL, Requests};
+use super::writer::{Transaction, Writer};
+use super::{REVIEW_INTERVAL, Requests, permanent};
 use crate::Result;
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::LoggedCommit;
 use crate::context::Shared;
-use crate::layout::TaskId;
+use crate::error::fail;
+use crate::layout::Layout;
 use crate::task::KeyHomes;
 use crate::topology::TopicId;
 
-/// Input partitions, whose offsets have the checkpoints of their tasks.
-type Partitions = BTreeSet<(TopicId, i32)>;
+const FETCH_BYTES: i32 = 1 << 20;
+/// The member's other requests to that broker wait as long.
+const FETCH_WAIT_MS: i32 = 20;
 
+/// What a member has read of the checkpoint log. Each read continues the one before.
 #[derive(Default)]
 pub(super) struct PeerPlacements {
-    before_commit: Reading,
-    /// What is to be read again after the next commit.
-    sealed: Partitions,
-    after_commit: Reading,
-}
-
-/// Asks for checkpoints until each one has arrived.
-#[derive(Default)]
-struct Reading {
-    unasked: Partitions,
-    request: Option<(CommandId, Partitions)>,
+    /// The last committed value of each key.
+    latest: BTreeMap<Vec<u8>, Bytes>,
+    /// The next offset to fetch. `None` until the log's start is known.
+    position: Option<Offset>,
+    request: Option<CommandId>,
     retry_at: Instant,
 }
 
 impl PeerPlacements {
-    /// Holds back the commit of a task with new placements.
-    pub fn note_sealed(&mut self, shared: Shared<'_>, task: TaskId) {
-        self.before_commit.unasked.extend(peers_of(shared, task));
-        self.sealed.extend(peers_of(shared, task));
-    }
-
-    /// The task's previous owner may have ended between its commit and the comparison after it.
-    pub fn note_start(&mut self, shared: Shared<'_>, task: TaskId) {
-        self.after_commit.unasked.extend(peers_of(shared, task));
-    }
-
-    pub fn allow_commit(&self) -> bool {
-        self.before_commit.unasked.is_empty() && self.before_commit.request.is_none()
-    }
-
-    pub fn note_commit(&mut self) {
-        self.after_commit.unasked.append(&mut self.sealed);
-    }
-
-    pub fn maybe_ask(&mut self, now: Instant, shared: Shared<'_>, client: &Client, requests: &mut Requests) {
-        for (reading, is_stable) in [(&mut self.before_commit, false), (&mut self.after_commit, true)] {
-            if reading.is_due(now)
-                && let Some(coordinator) = client.coordinator()
-            {
-                let mut request = request_for(shared, &reading.unasked);
-                request.require_stable = is_stable;
-
-                let id = requests.call(Target::Broker(coordinator), request);
-                reading.request = Some((id, std::mem::take(&mut reading.unasked)));
-            }
+    /// Reads on for a transaction with new placements, and clears that mark once they are compared. Fails if a committed
+    /// placement conflicts with one that the member knows.
+    pub fn review(
+        &mut self,
+        now: Instant,
+        shared: Shared<'_>,
+        transaction: &mut Transaction,
+        homes: &mut KeyHomes,
+        requests: &mut Requests,
+    ) -> Result<()> {
+        if !transaction.has_new_placements {
+            return Ok(());
         }
+        let Some(own) = first_offset_in_log(shared, transaction) else { return Ok(()) };
+
+        if self.position.is_some_and(|position| position >= own) {
+            self.compare(shared, homes)?;
+            transaction.has_new_placements = false;
+        } else if self.request.is_none() && self.retry_at <= now {
+            self.request = Some(self.ask(log_of(shared), shared.layout, requests));
+        }
+        Ok(())
     }
 
     pub fn waits_for(&self, id: CommandId) -> bool {
-        self.before_commit.waits_for(id) || self.after_commit.waits_for(id)
+        self.request == Some(id)
     }
 
-    /// Fails if a committed placement conflicts with one that the member knows.
-    pub fn handle_response(
-        &mut self,
-        now: Instant,
-        id: CommandId,
-        answer: Option<&Answer>,
-        shared: Shared<'_>,
-        homes: &mut KeyHomes,
-    ) -> Result<()> {
-        let reading = if self.before_commit.waits_for(id) { &mut self.before_commit } else { &mut self.after_commit };
-        let Some((_, mut unread)) = reading.request.take() else { return Ok(()) };
+    pub fn handle_response(&mut self, now: Instant, answer: Option<&Answer>, shared: Shared<'_>) -> Result<()> {
+        self.request = None;
 
-        // After an error, the partitions stay unread, so nothing is committed.
-        let outcome = compare(answer, shared, homes, &mut unread);
-        if !unread.is_empty() {
-            reading.unasked.append(&mut unread);
-            reading.retry_at = now + REVIEW_INTERVAL;
+        let name = &*shared.layout.names[log_of(shared)];
+        let has_succeeded = match (answer, self.position) {
+            (Some(answer), None) => self.handle_log_start(answer, name)?,
+            (Some(answer), Some(position)) => self.handle_fetch(answer, position, name)?,
+            (None, _) => false,
+        };
+        if !has_succeeded {
+            self.retry_at = now + REVIEW_INTERVAL;
         }
-        outcome
-    }
-}
-
-impl Reading {
-    fn is_due(&self, now: Instant) -> bool {
-        !self.unasked.is_empty() && self.request.is_none() && self.retry_at <= now
+        Ok(())
     }
 
-    fn waits_for(&self, id: CommandId) -> bool {
-        self.request.as_ref().is_some_and(|(asked, _)| *asked == id)
+    fn ask(&self, log: TopicId, layout: &Layout, requests: &mut Requests) -> CommandId {
+        let name = &*layout.names[log];
+        let leader = Target::Leader(layout.partition(log, 0));
+        let Some(Offset(fetch_offset)) = self.position else {
+            let topics = [(name, vec![admin::offsets::at(0, EARLIEST)])];
+            return requests.call(leader, admin::offsets::list(topics, Isolation::ReadUncommitted));
+        };
+
+        let partitions = vec![FetchPartition { fetch_offset, partition_max_bytes: FETCH_BYTES, ..Default::default() }];
+        let request = FetchRequest {
+            max_wait_ms: FETCH_WAIT_MS,
+            min_bytes: 1,
+            isolation_level: Isolation::ReadCommitted.code(),
+            topics: vec![FetchTopic { topic: name.to_owned(), topic_id: Uuid(layout.ids[log]), partitions }],
+            ..Default::default()
+        };
+        requests.call(leader, request)
     }
-}
 
-/// A partition for each task of a sub-topology.
-fn peers_of(Shared { graph, layout, .. }: Shared<'_>, task: TaskId) -> Partitions {
-    let input = widest_input(graph, layout, task);
-    (0..layout.partitions[input]).map(|partition| (input, partition)).collect()
-}
+    /// Returns whether the request has succeeded.
+    fn handle_log_start(&mut self, answer: &Answer, name: &str) -> Result<bool> {
+        let Ok(response) = answer.decode::<ListOffsetsRequest>() else { return Ok(false) };
+        let Some((_, row)) = admin::offsets::rows(&response).next() else { return Ok(false) };
+        permanent(row.error_code, format_args!("cannot read {name}"))?;
 
-fn request_for(Shared { layout, settings, .. }: Shared<'_>, partitions: &Partitions) -> OffsetFetchRequest {
-    let mut by_topic = BTreeMap::<TopicId, Vec<i32>>::new();
-    for (topic, partition) in partitions {
-        by_topic.entry(*topic).or_default().push(*partition);
+        self.position = (row.error_code == 0).then_some(Offset(row.offset));
+        Ok(self.position.is_some())
     }
 
-    let topics = by_topic
-        .into_iter()
-        .map(|(topic, indexes)| (layout.names[topic].to_string(), Uuid(layout.ids[topic]), indexes));
-    admin::group_offsets::fetch(&settings.application, topics)
-}
+    /// Returns whether the request has succeeded.
+    fn handle_fetch(&mut self, answer: &Answer, position: Offset, name: &str) -> Result<bool> {
+        let Ok(response) = answer.decode::<FetchRequest>() else { return Ok(false) };
+        let Some(row) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
+            return Ok(false);
+        };
+        if row.error_code == ErrorCode::OffsetOutOfRange.code() {
+            self.position = None;
+            return Ok(false);
+        }
+        permanent(row.error_code, format_args!("cannot read {name}"))?;
+        let Records::Inline(bytes) = row.records else { return Ok(row.error_code == 0) };
 
-/// Adds the placements in a response to `homes`, and removes their partitions from `unread`.
-fn compare(answer: Option<&Answer>, shared: Shared<'_>, homes: &mut KeyHomes, unread: &mut Partitions) -> Result<()> {
-    let group = answer.and_then(|answer| answer.decode::<OffsetFetchRequest>().ok()?.groups.pop());
-    let Some(group) = group.filter(|group| group.error_code == 0) else { return Ok(()) };
-    let layout = shared.layout;
+        let aborted = row.aborted_transactions.as_deref().unwrap_or_default();
+        let decoded = match decode_fetched(bytes, position, Isolation::ReadCommitted, aborted) {
+            Ok(decoded) => decoded,
+            Err(error) => fail!(Topic, "cannot read {name}: {error}"),
+        };
+        for record in decoded.records {
+            // Copies, since a slice would keep its whole response in memory.
+            let value = Bytes::copy_from_slice(&record.value.unwrap_or_default());
+            self.latest.insert(record.key.unwrap_or_default().to_vec(), value);
+        }
+        self.position = Some(decoded.next_offset);
+        Ok(row.error_code == 0)
+    }
 
-    for topic in &group.topics {
-        let is_named = |input: &TopicId| layout.is_named(*input, &topic.name, topic.topic_id);
-        let Some(input) = (0..layout.names.len()).find(is_named) else { continue };
+    /// Adds the placements that it has read to `homes`.
+    fn compare(&self, shared: Shared<'_>, homes: &mut KeyHomes) -> Result<()> {
+        let layout = shared.layout;
+        let commits = self.latest.values().filter_map(|value| LoggedCommit::parse(value));
 
-        for row in topic.partitions.iter().filter(|row| row.error_code == 0) {
-            let checkpoint = row.metadata.as_deref().and_then(Checkpoint::parse).unwrap_or_default();
-            for (name, placement) in &checkpoint.placements {
-                if let Some(placed) = layout.names.iter().position(|known| **known == **name) {
-                    homes.add(shared, (placed, row.partition_index), placement, None)?;
+        // After a reset by hand, the log still has the keys of state that is gone.
+        for commit in commits.filter(|commit| !commit.is_reset(layout)) {
+            for (name, placement) in &commit.checkpoint.placements {
+                if let Some(topic) = layout.names.iter().position(|known| **known == **name) {
+                    homes.add(shared, (topic, commit.partition), placement, None)?;
                 }
             }
-            unread.remove(&(input, row.partition_index));
         }
+        Ok(())
     }
-    Ok(())
+}
+
+/// Whether a transaction's placements can no longer be compared in time: the brokers have not acknowledged its record in
+/// the log, or have aborted it by now. Only the timeout ends a wait at a deposed leader.
+pub(super) fn waits_in_vain(now: Instant, shared: Shared<'_>, writer: &Writer) -> bool {
+    let transaction = &writer.transaction;
+    if !transaction.has_new_placements {
+        return false;
+    }
+
+    let has_no_record = transaction.in_flight.is_empty() && first_offset_in_log(shared, transaction).is_none();
+    has_no_record || writer.sealed_at + shared.settings.transaction_timeout <= now
+}
+
+fn first_offset_in_log(shared: Shared<'_>, transaction: &Transaction) -> Option<Offset> {
+    transaction.ledger.first_offset(&shared.layout.partition(log_of(shared), 0))
+}
+
+fn log_of(shared: Shared<'_>) -> TopicId {
+    shared.graph.checkpoint_log.expect("placements are compared only in a topology with a log")
 }

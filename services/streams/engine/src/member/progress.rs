@@ -175,7 +175,7 @@ fn handle_paces(answer: Option<&Answer>, shared: Shared<'_>, replicas: &mut Repl
 }
 
 /// An input that a task and all its peers have.
-pub(super) fn widest_input(graph: &Graph, layout: &Layout, task: TaskId) -> TopicId {
+fn widest_input(graph: &Graph, layout: &Layout, task: TaskId) -> TopicId {
     let inputs = graph.inputs(&graph.parts[task.part]);
     inputs.max_by_key(|topic| layout.partitions[*topic]).expect("every operator follows a source")
 }

@@ -67,6 +67,8 @@ pub(super) struct Transaction {
     pub copied_bytes: usize,
     /// What its sealed tasks have dropped.
     pub dropped: Drops,
+    /// Whether a sealed task has placements that are yet to be compared with the committed ones.
+    pub has_new_placements: bool,
     has_records: bool,
 }
 

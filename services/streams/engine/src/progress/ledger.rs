@@ -68,6 +68,11 @@ impl Ledger {
         self.acknowledged.entry(partition).or_default().push(offsets);
     }
 
+    /// The lowest acknowledged offset of the transaction in a partition.
+    pub fn first_offset(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.acknowledged.get(partition)?.iter().map(|offsets| offsets.start).min()
+    }
+
     pub fn add_reports(&mut self, channel: ChannelId, reports: &[Report]) {
         self.reports.entry(channel).or_default().extend_from_slice(reports);
     }

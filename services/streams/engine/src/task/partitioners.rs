@@ -10,7 +10,7 @@
 //! * They list a key in two partitions.
 //! * One is proven, and no single partitioner explains them all.
 //!
-//! A member compares those of its own tasks at each change, and those of other members when it commits.
+//! A member compares those of its own tasks at each change, and those of other members before it commits.
 //!
 //! Deliberately absent: more than the first keys of another partitioner. To keep them all is to repartition.
 

@@ -163,9 +163,6 @@ impl Member {
                 Err(_) if replica.state.is_damaged.get() => {}
                 outcome => outcome?,
             }
-            if replica.committed.checkpoint.as_ref().is_some_and(|checkpoint| !checkpoint.placements.is_empty()) {
-                self.placements.note_start(shared, *task);
-            }
             self.scheduler.wake(now.mono);
         }
         Ok(())
