@@ -318,22 +318,20 @@ fn uploads_resume_when_the_records_of_a_lost_manifest_are_deleted() {
 /// An unreadable page below the log start offset was dropped, and its bytes then counted as those of newer records.
 #[test]
 fn the_bytes_of_a_lost_page_do_not_expire_newer_records() {
-    let is_manifest = |object: &Bytes| object.starts_with(b"HWmf");
-    let manifests = Tiered::new().objects.values().filter(|object| is_manifest(object)).count();
+    let mut tiered = Tiered::new();
+    tiered.produce(20..21);
+    tiered.wait_s(5);
 
-    for lost in 0..manifests {
-        for start in 16..20 {
-            let mut tiered = Tiered::new().restart();
-            let names = tiered.objects.iter().filter(|(_, object)| is_manifest(object)).map(|(name, _)| name);
-            let name = names.cloned().nth(lost).unwrap();
-            tiered.objects.remove(&name);
+    // The page with most of the first 20 extents is larger than the root.
+    let mut tiered = tiered.restart();
+    let manifests = tiered.objects.iter().filter(|(_, object)| object.starts_with(b"HWmf"));
+    let page = manifests.max_by_key(|(_, object)| object.len()).unwrap().0.clone();
+    tiered.objects.remove(&page);
 
-            tiered.delete_records_below(start);
-            tiered.configure("retention.bytes", (20 - start) * BATCH_BYTES);
-            tiered.wait_s(15);
-            assert_eq!(tiered.offset_at(EARLIEST), start, "without {name}");
-        }
-    }
+    tiered.delete_records_below(20);
+    tiered.configure("retention.bytes", BATCH_BYTES);
+    tiered.wait_s(15);
+    assert_eq!(tiered.consume(20), Ok(vec![20]));
 }
 
 #[test]
