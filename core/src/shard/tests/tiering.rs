@@ -319,14 +319,13 @@ fn uploads_resume_when_the_records_of_a_lost_manifest_are_deleted() {
 #[test]
 fn the_bytes_of_a_lost_page_do_not_expire_newer_records() {
     let mut tiered = Tiered::new();
+    let before = tiered.objects.clone();
     tiered.produce(20..21);
     tiered.wait_s(5);
 
-    // The page with most of the first 20 extents is larger than the root.
+    // Only the new root is left.
     let mut tiered = tiered.restart();
-    let manifests = tiered.objects.iter().filter(|(_, object)| object.starts_with(b"HWmf"));
-    let page = manifests.max_by_key(|(_, object)| object.len()).unwrap().0.clone();
-    tiered.objects.remove(&page);
+    tiered.objects.retain(|name, object| !(object.starts_with(b"HWmf") && before.contains_key(name)));
 
     tiered.delete_records_below(20);
     tiered.configure("retention.bytes", BATCH_BYTES);
