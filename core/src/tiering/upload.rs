@@ -51,7 +51,7 @@ impl Upload {
 
         let mut expired = 0;
         while upload.root.entries.get(expired).is_some_and(|oldest| expiry.take(&oldest.span))
-            && upload.make_extent_at(now, expired + 1, cache)?
+            && upload.make_extent_at(now, expired + 1, &mut expiry, cache)?
         {
             expired += 1;
         }
@@ -108,7 +108,13 @@ impl Upload {
     }
 
     /// Unpacks the entry at `index` if it is a page. Returns whether the root may then begin there.
-    fn make_extent_at(&mut self, now: Instant, index: usize, cache: &mut Cache) -> Result<bool, Miss> {
+    fn make_extent_at(
+        &mut self,
+        now: Instant,
+        index: usize,
+        expiry: &mut Expiry,
+        cache: &mut Cache,
+    ) -> Result<bool, Miss> {
         while let Some(page) = self.root.entries.get(index).copied().filter(Entry::is_page) {
             if std::mem::replace(&mut self.has_unpacked_page, true) {
                 return Ok(false);
@@ -118,6 +124,11 @@ impl Upload {
                 Err(Miss::Failed) => return Ok(false),
                 unpacked => unpacked?,
             };
+
+            // A lost page goes without its extents, so their bytes would count as those of newer records.
+            if extents.entries.is_empty() {
+                expiry.take(&page.span);
+            }
             self.root.entries.splice(index..=index, extents.entries);
         }
         Ok(true)
