@@ -195,6 +195,7 @@ impl Job {
         let is_checked = service == Service::Streams && self.is_direct() && self.partitions > 1;
         if is_checked && self.replay.is_none() && self.intervention.is_none() && rng.chance(400) {
             self.misplaced = Some(*rng.pick(&[Misplaced::First, Misplaced::Last]));
+            self.has_failing_results = false;
         }
         self
     }
@@ -238,6 +239,9 @@ impl Job {
             stop: self.misplaced.map(|_| Stop { fault: Fault::KeysMisplaced, check: misplaced::check }),
             ..Scenario::default()
         };
+        if self.misplaced.is_some() {
+            scenario.keys.remove("processing.exception.handler");
+        }
 
         if self.replay.is_none() && self.intervention.is_none() {
             let job = self.clone();

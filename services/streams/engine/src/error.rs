@@ -104,6 +104,10 @@ impl Error {
         Self { culprit: Some(Box::new(culprit)), ..self }
     }
 
+    pub(crate) fn with_kind(self, kind: ErrorKind) -> Self {
+        Self { kind, ..self }
+    }
+
     pub(crate) fn diagnosed(fault: Fault, remedy: Remedy, problem: impl fmt::Display) -> Self {
         let diagnosis = Diagnosis { fault, remedy, application: "APPLICATION".to_owned() };
         Self { diagnosis: Some(Box::new(diagnosis)), ..Self::new(fault.kind(), problem) }

@@ -402,11 +402,14 @@ impl Task {
         if !record.headers.is_empty() {
             cx.headers = record.headers.clone();
         }
+        let mut placement = None;
         let outcome = cx.attempt(record, |cx| {
             if is_late_update {
                 cx.drop_as_late(source, time)?;
             }
-            (cx.shared.graph.source(source).forward)(cx, source, decoded)
+            (cx.shared.graph.source(source).forward)(cx, source, decoded)?;
+            placement = input.check_key(record.key.as_deref(), cx)?;
+            Ok(())
         });
         if let Err(error) = outcome {
             // No clock moves, since the timestamp may be what is wrong with the record.
@@ -425,8 +428,8 @@ impl Task {
         input.time = input.time.max(reached);
         self.has_backlog = cx.has_backlog;
 
-        if let Some(key) = record.key.as_ref().filter(|_| input.placement.is_some() && !cx.is_filtered) {
-            self.check_placement(index, key, &mut cx)?;
+        if let Some(placement) = placement {
+            self.keep_placement(index, placement, &mut cx);
         }
         if time > time_max && !is_filtered {
             self.note_ahead(time, &mut cx);

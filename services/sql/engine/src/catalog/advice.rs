@@ -13,7 +13,11 @@ impl PersistentQuery {
     /// `group` is the query's consumer group.
     pub fn explain_failure(&self, error: &Error, group: &str) -> String {
         if let Some(culprit) = error.culprit() {
-            return self.explain_stop(culprit, error.problem());
+            let stop = self.explain_stop(culprit, error.problem());
+            return match error.fault().zip(error.remedy()) {
+                Some((fault, remedy)) => format!("{stop} To keep such records, {}", self.advice(fault, remedy, group)),
+                None => stop,
+            };
         }
         match error.fault().zip(error.remedy()) {
             Some((fault, remedy)) => format!("{}: {}", error.problem(), self.advice(fault, remedy, group)),

@@ -271,7 +271,7 @@ impl Context<'_> {
             return Err(error);
         }
 
-        let message = error.to_string();
+        let message = error.problem().to_owned();
         match self.policy(subject, reason) {
             Policy::Fail => return Err(error.caused_by(self.culprit(subject))),
             Policy::Skip => {}

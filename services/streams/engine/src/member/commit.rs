@@ -65,14 +65,15 @@ impl Member {
 
         let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
         let transaction = &mut self.writer.transaction;
-        self.placements.review(now.mono, shared, transaction, &mut self.output.key_homes, &mut self.requests)?;
+        let has_conflict =
+            self.placements.review(now.mono, shared, transaction, &mut self.output.key_homes, &mut self.requests)?;
 
         let is_ready =
             transaction.in_flight.is_empty() && transaction.letters.is_empty() && !transaction.has_new_placements;
         let has_failed = if is_ready {
             self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none()
         } else {
-            waits_in_vain(now.mono, shared, &self.writer)
+            has_conflict || waits_in_vain(now.mono, shared, &self.writer)
         };
         if has_failed {
             self.roll_back(now);

@@ -7,6 +7,7 @@
 //!
 //! Invariants:
 //! * Of two transactions with conflicting placements, at most one commits.
+//! * The other one is rolled back. Its tasks then know the committed placements, so the record at fault fails.
 //! * A transaction waits only for earlier ones, so there is no deadlock.
 //!
 //! Placements change only with a task's first keys, so later transactions read nothing.
@@ -51,8 +52,8 @@ pub(super) struct PeerPlacements {
 }
 
 impl PeerPlacements {
-    /// Reads on for a transaction with new placements, and clears that mark once they are compared. Fails if a committed
-    /// placement conflicts with one that the member knows.
+    /// Reads on for a transaction with new placements, and clears that mark once they are compared. Returns whether one
+    /// conflicts with a committed placement, so that the transaction must be rolled back.
     pub fn review(
         &mut self,
         now: Instant,
@@ -60,19 +61,23 @@ impl PeerPlacements {
         transaction: &mut Transaction,
         homes: &mut KeyHomes,
         requests: &mut Requests,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         if !transaction.has_new_placements {
-            return Ok(());
+            return Ok(false);
         }
-        let Some(own) = first_offset_in_log(shared, transaction) else { return Ok(()) };
+        let Some(own) = first_offset_in_log(shared, transaction) else { return Ok(false) };
 
         if self.position.is_some_and(|position| position >= own) {
-            self.compare(shared, homes)?;
+            if self.compare(shared, homes).is_err() {
+                *homes = KeyHomes::default();
+                self.compare(shared, homes)?;
+                return Ok(true);
+            }
             transaction.has_new_placements = false;
         } else if self.request.is_none() && self.retry_at <= now {
             self.request = Some(self.ask(log_of(shared), shared.layout, requests));
         }
-        Ok(())
+        Ok(false)
     }
 
     pub fn waits_for(&self, id: CommandId) -> bool {
@@ -159,7 +164,7 @@ impl PeerPlacements {
         for commit in commits.filter(|commit| !commit.is_reset(layout)) {
             for (name, placement) in &commit.checkpoint.placements {
                 if let Some(topic) = layout.names.iter().position(|known| **known == **name) {
-                    homes.add(shared, (topic, commit.partition), placement, None)?;
+                    homes.add(shared, (topic, commit.partition), placement)?;
                 }
             }
         }

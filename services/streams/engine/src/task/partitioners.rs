@@ -1,5 +1,4 @@
-//! Stops an application whose inputs have equal keys in different partitions, so that they would miss each other in a
-//! store.
+//! Fails a record whose key is misplaced, so that it would miss an equal key in a store.
 //!
 //! Streams and Java's producer hash keys with murmur2, and librdkafka by default with CRC-32. Any partitioner works if
 //! all topics that reach a store have it, so a key outside its murmur2 partition is no error by itself.
@@ -10,20 +9,27 @@
 //! * They list a key in two partitions.
 //! * One is proven, and no single partitioner explains them all.
 //!
-//! A member compares those of its own tasks at each change, and those of other members before it commits.
+//! librdkafka places the empty key at random. It shows no partitioner, and stays listed for good.
+//!
+//! A record that would cause a conflict fails, and leaves its placement unchanged. If two partitioners were mixed before
+//! the proof, no single record is at fault and the application stops.
+//!
+//! A member compares the placements of its own tasks at each change, and those of other members before it commits.
 //!
 //! Deliberately absent: more than the first keys of another partitioner. To keep them all is to repartition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use highwater_client_machine::partition_of_key;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Task;
+use super::input::Input;
 use crate::context::{Context, Shared};
 use crate::topology::{TopicId, TopicRole};
-use crate::{Error, Fault, Remedy, Result};
+use crate::{Error, ErrorKind, Fault, Remedy, Result};
 
 /// The bits of a [`Placement`].
 const MURMUR2: u8 = 1;
@@ -31,6 +37,8 @@ const CRC32: u8 = 2;
 /// Each key is placed by one of the two, though perhaps not all by the same.
 const EITHER: u8 = 4;
 const PROVEN: u8 = 8;
+/// The partition has had the empty key.
+const EMPTY_KEY: u8 = 16;
 
 /// A partitioner is proven if another one would place the same keys alike with at most this probability.
 const CHANCE_MAX: f64 = 1.0 / 65_536.0;
@@ -64,27 +72,40 @@ struct Homes {
     partitions: BTreeMap<u64, i32>,
 }
 
+enum Conflict {
+    /// A key is also in this partition.
+    KeyElsewhere(i32),
+    SecondPartitioner,
+}
+
 impl Placement {
     /// That of a topic without keys so far. `None` if its keys are not checked.
     pub(super) fn of(shared: Shared<'_>, topic: TopicId) -> Option<Self> {
         is_checked(shared, topic).then(|| Self { bits: MURMUR2 | CRC32 | EITHER, keys: BTreeSet::new() })
     }
 
-    /// Returns whether the key has changed it.
-    fn add(&mut self, key: &[u8], partition: usize, partitions: usize) -> bool {
-        let before = self.bits;
-        self.narrow(key, partition, partitions);
+    /// What it becomes with a key. `None` if that changes nothing, which is the usual case.
+    fn with_key(&self, key: &[u8], partition: usize, partitions: usize) -> Option<Self> {
+        let bits = if key.is_empty() { self.bits | EMPTY_KEY } else { self.narrowed(key, partition, partitions) };
 
         let has_space = || self.keys.len() < (TOPIC_KEYS / partitions).clamp(KEYS_MIN, KEYS_MAX);
-        if self.has(PROVEN) || !has_space() || !self.keys.insert(xxh3_64(key) & HASH_MASK) {
-            return self.bits != before;
-        }
+        let is_listed = !self.has(PROVEN) && !key.is_empty() && has_space();
+        let Some(hash) = is_listed.then(|| hash_of(key)).filter(|hash| !self.keys.contains(hash)) else {
+            return (bits != self.bits).then(|| Self { bits, keys: self.keys.clone() });
+        };
 
-        if std::iter::repeat_n(self.chance(partitions), self.keys.len()).product::<f64>() <= CHANCE_MAX {
-            self.bits |= PROVEN;
-            self.keys.clear();
+        let mut next = Self { bits, keys: self.keys.clone() };
+        next.keys.insert(hash);
+        if std::iter::repeat_n(next.chance(partitions), next.keys.len()).product::<f64>() <= CHANCE_MAX {
+            next.bits |= PROVEN;
+            next.keys.clear();
         }
-        true
+        Some(next)
+    }
+
+    /// The hashes of the keys that it lists.
+    fn listed(&self) -> impl Iterator<Item = u64> {
+        self.keys.iter().copied().chain(self.has(EMPTY_KEY).then(|| hash_of(&[])))
     }
 
     /// Whether it has any of these bits.
@@ -92,20 +113,22 @@ impl Placement {
         self.bits & bits != 0
     }
 
-    /// Rules out the partitioners that put a key elsewhere. The usual case needs one hash.
-    fn narrow(&mut self, key: &[u8], partition: usize, partitions: usize) {
+    /// Its bits without the partitioners that put a key elsewhere. The usual case needs one hash.
+    fn narrowed(&self, key: &[u8], partition: usize, partitions: usize) -> u8 {
         let fits_murmur2 = || partition_of_key(key, partitions) == partition;
         let fits_crc32 = || crc32fast::hash(key) as usize % partitions == partition;
 
+        let mut bits = self.bits;
         if self.has(MURMUR2) && !fits_murmur2() {
-            self.bits &= !MURMUR2;
+            bits &= !MURMUR2;
         }
         if self.has(CRC32) && !fits_crc32() {
-            self.bits &= !CRC32;
+            bits &= !CRC32;
         }
-        if !self.has(MURMUR2 | CRC32) && self.has(EITHER) && !fits_murmur2() && !fits_crc32() {
-            self.bits &= !EITHER;
+        if bits & (MURMUR2 | CRC32) == 0 && self.has(EITHER) && !fits_murmur2() && !fits_crc32() {
+            bits &= !EITHER;
         }
+        bits
     }
 
     /// The probability that a key of an unrelated partitioner fits it.
@@ -122,75 +145,132 @@ impl Placement {
 }
 
 impl KeyHomes {
-    /// Fails if a partition's placement conflicts with an earlier one. `offset` is that of the key that has changed it.
-    pub fn add(
-        &mut self,
-        shared: Shared<'_>,
-        (topic, partition): (TopicId, i32),
-        placement: &Placement,
-        offset: Option<i64>,
-    ) -> Result<()> {
-        let Shared { graph, layout, .. } = shared;
+    /// Adds a committed placement. Fails if it conflicts with an earlier one.
+    pub fn add(&mut self, shared: Shared<'_>, (topic, partition): (TopicId, i32), placement: &Placement) -> Result<()> {
         if !is_checked(shared, topic) {
             return Ok(());
         }
 
-        for (group, topics) in graph.co_partitioned.iter().enumerate().filter(|(_, topics)| topics.contains(&topic)) {
-            let has_repartition = topics.iter().any(|topic| graph.topics[*topic].role != TopicRole::External);
-            let homes = self.0.entry(group).or_insert_with(|| Homes::new(has_repartition));
-            let Some(conflict) = homes.add(partition, placement) else { continue };
-
-            let key = offset.map_or_else(|| "a key".to_owned(), |offset| format!("the key at offset {offset}"));
-            let names: Vec<_> = topics.iter().map(|topic| &*layout.names[*topic]).collect();
-            let problem = format!(
-                "{key} of {} {conflict}, so equal keys of {} would miss each other",
-                layout.partition(topic, partition),
-                names.join(" and ")
-            );
-            return Err(Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem));
+        for group in groups_of(shared, topic) {
+            let homes = self.homes(shared, group, topic);
+            if let Some(conflict) = homes.conflict(partition, placement) {
+                let key = format!("a key of {}", shared.layout.partition(topic, partition));
+                return Err(conflict.error(shared, group, &key));
+            }
+            homes.add(partition, placement);
         }
         Ok(())
+    }
+
+    /// Fails if a key that changes a partition's placement from `before` to `after` causes a conflict.
+    fn check(
+        &mut self,
+        shared: Shared<'_>,
+        (topic, partition): (TopicId, i32),
+        before: &Placement,
+        after: &Placement,
+    ) -> Result<()> {
+        for group in groups_of(shared, topic) {
+            let homes = self.homes(shared, group, topic);
+            let Some(conflict) = homes.conflict(partition, after) else { continue };
+
+            // Another task has taken a key before the member knew this placement. The commit finds that, and rolls back.
+            let is_older = homes.conflict(partition, before).is_some();
+            if is_older && shared.graph.checkpoint_log.is_some() {
+                continue;
+            }
+
+            let was_mixed = is_older || matches!(conflict, Conflict::SecondPartitioner) && !before.has(homes.common);
+            let error = conflict.error(shared, group, "its key");
+            return Err(if was_mixed { error } else { error.with_kind(ErrorKind::Record) });
+        }
+        Ok(())
+    }
+
+    fn homes(&mut self, Shared { graph, layout, .. }: Shared<'_>, group: usize, topic: TopicId) -> &mut Homes {
+        self.0.entry(group).or_insert_with(|| {
+            let topics = &graph.co_partitioned[group];
+            let has_repartition = topics.iter().any(|topic| graph.topics[*topic].role != TopicRole::External);
+            if has_repartition { Homes::of_repartition(layout.partitions[topic] as usize) } else { Homes::new() }
+        })
     }
 }
 
 impl Homes {
-    fn new(has_repartition: bool) -> Self {
-        let common = if has_repartition { MURMUR2 } else { MURMUR2 | CRC32 };
-        Self { common, is_proven: has_repartition, partitions: BTreeMap::new() }
+    fn new() -> Self {
+        Self { common: MURMUR2 | CRC32, is_proven: false, partitions: BTreeMap::new() }
     }
 
-    /// Describes the conflict, if there is one.
-    fn add(&mut self, partition: i32, placement: &Placement) -> Option<String> {
-        for key in &placement.keys {
-            let home = *self.partitions.entry(*key).or_insert(partition);
-            if home != partition {
-                return Some(format!("is also in partition {home}"));
-            }
+    fn of_repartition(partitions: usize) -> Self {
+        let empty_key = (hash_of(&[]), partition_of_key(&[], partitions) as i32);
+        Self { common: MURMUR2, is_proven: true, partitions: [empty_key].into() }
+    }
+
+    fn conflict(&self, partition: i32, placement: &Placement) -> Option<Conflict> {
+        let mut homes = placement.listed().filter_map(|key| self.partitions.get(&key).copied());
+        if let Some(home) = homes.find(|home| *home != partition) {
+            return Some(Conflict::KeyElsewhere(home));
         }
 
+        let is_proven = self.is_proven || placement.has(PROVEN);
+        (is_proven && !placement.has(self.common)).then_some(Conflict::SecondPartitioner)
+    }
+
+    fn add(&mut self, partition: i32, placement: &Placement) {
+        for key in placement.listed() {
+            self.partitions.entry(key).or_insert(partition);
+        }
         self.common &= placement.bits;
         self.is_proven |= placement.has(PROVEN);
-        (self.is_proven && self.common == 0).then(|| "shows a second partitioner".to_owned())
+    }
+}
+
+impl Conflict {
+    fn error(&self, Shared { graph, layout, .. }: Shared<'_>, group: usize, key: &str) -> Error {
+        let names: Vec<_> = graph.co_partitioned[group].iter().map(|topic| &*layout.names[*topic]).collect();
+        let problem = format!("{key} {self}, so equal keys of {} would miss each other", names.join(" and "));
+        Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem)
+    }
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::KeyElsewhere(home) => write!(f, "is also in partition {home}"),
+            Self::SecondPartitioner => f.write_str("shows a second partitioner"),
+        }
+    }
+}
+
+impl Input {
+    /// Fails if the key of a record that was just passed on may have missed its state or its partners. Otherwise returns
+    /// the new placement, if the key changes it.
+    #[inline]
+    pub(super) fn check_key(&self, key: Option<&[u8]>, cx: &mut Context<'_>) -> Result<Option<Placement>> {
+        let Some((before, key)) = self.placement.as_ref().zip(key).filter(|_| !cx.is_filtered) else { return Ok(None) };
+
+        let Shared { graph, layout, .. } = cx.shared;
+        let source = graph.source(self.source.expect("only a source has keys"));
+        let hashed = &key[..key.len().saturating_sub(source.unpartitioned_bytes)];
+        let Some(after) = before.with_key(hashed, cx.partition as usize, layout.partitions[self.topic] as usize) else {
+            return Ok(None);
+        };
+
+        cx.out.key_homes.check(cx.shared, (self.topic, cx.partition), before, &after)?;
+        Ok(Some(after))
     }
 }
 
 impl Task {
-    /// Fails if the key of a record that an input has just passed on may have missed its state or its partners. The
-    /// error aborts the transaction with that record's results.
-    pub(super) fn check_placement(&mut self, input: usize, key: &[u8], cx: &mut Context<'_>) -> Result<()> {
-        let Shared { graph, layout, .. } = cx.shared;
+    /// Keeps the placement from [`Input::check_key`], once its record has succeeded.
+    pub(super) fn keep_placement(&mut self, input: usize, placement: Placement, cx: &mut Context<'_>) {
         let input = &mut self.inputs[input];
-        let Some(placement) = &mut input.placement else { return Ok(()) };
-
-        let source = graph.source(input.source.expect("only a source has keys"));
-        let hashed = &key[..key.len().saturating_sub(source.unpartitioned_bytes)];
-        if !placement.add(hashed, self.id.partition as usize, layout.partitions[input.topic] as usize) {
-            return Ok(());
+        for group in groups_of(cx.shared, input.topic) {
+            cx.out.key_homes.homes(cx.shared, group, input.topic).add(cx.partition, &placement);
         }
 
+        input.placement = Some(placement);
         self.are_placements_compared = false;
-        let offset = cx.origin.map(|(_, record)| record.offset);
-        cx.out.key_homes.add(cx.shared, (input.topic, self.id.partition), placement, offset)
     }
 
     /// Whether it has placements that are new since its start or the last call, to be compared with those of its peers.
@@ -198,6 +278,16 @@ impl Task {
         let are_compared = std::mem::replace(&mut self.are_placements_compared, true);
         !are_compared && self.inputs.iter().any(|input| input.placement.is_some())
     }
+}
+
+fn hash_of(key: &[u8]) -> u64 {
+    xxh3_64(key) & HASH_MASK
+}
+
+/// The indexes of the sets in `Graph::co_partitioned` that have a topic.
+fn groups_of(shared: Shared<'_>, topic: TopicId) -> impl Iterator<Item = usize> {
+    let groups = shared.graph.co_partitioned.iter().enumerate();
+    groups.filter(move |(_, topics)| topics.contains(&topic)).map(|(group, _)| group)
 }
 
 fn is_checked(Shared { graph, layout, settings, .. }: Shared<'_>, topic: TopicId) -> bool {
@@ -286,7 +376,10 @@ mod tests {
     fn committed(keys: Range<i64>, place: Partitioner, partitions: usize) -> Vec<Placement> {
         let mut placements = vec![Placement { bits: MURMUR2 | CRC32 | EITHER, keys: BTreeSet::new() }; partitions];
         for key in keys.map(i64::to_be_bytes) {
-            placements[place(&key)].add(&key, place(&key), partitions);
+            let placement = &mut placements[place(&key)];
+            if let Some(next) = placement.with_key(&key, place(&key), partitions) {
+                *placement = next;
+            }
         }
         serde_json::from_str(&serde_json::to_string(&placements).unwrap()).unwrap()
     }
@@ -298,16 +391,16 @@ mod tests {
             for count in counts {
                 let earlier = committed(0..count, place, 4);
                 for key in 0..count {
-                    let mut homes = Homes::new(false);
+                    let mut homes = Homes::new();
                     for (partition, placement) in (0..).zip(&earlier) {
-                        assert_eq!(homes.add(partition, placement), None, "{count} keys");
+                        assert!(homes.conflict(partition, placement).is_none(), "{count} keys");
+                        homes.add(partition, placement);
                     }
 
                     let key = key.to_be_bytes();
                     let elsewhere = (place(&key) + 1) % 4;
-                    let mut placement = earlier[elsewhere].clone();
-                    placement.add(&key, elsewhere, 4);
-                    assert!(homes.add(elsewhere as i32, &placement).is_some(), "{key:?} of {count} keys");
+                    let placement = earlier[elsewhere].with_key(&key, elsewhere, 4).unwrap();
+                    assert!(homes.conflict(elsewhere as i32, &placement).is_some(), "{key:?} of {count} keys");
                 }
             }
         }
