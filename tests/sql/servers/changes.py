@@ -4,6 +4,7 @@ import json
 import os
 import re
 import subprocess
+import zlib
 
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
@@ -155,6 +156,38 @@ def a_misplaced_key_stops_its_query_across_restarts(broker: Broker, server: SqlS
     server.wait_for_rows("SELECT n FROM paid;", [[11]] * 6)
 
 
+def a_query_continues_past_misplaced_keys(broker: Broker, server: SqlServer) -> None:
+    """A new member knows no placement until its first commit, where the conflict had no record to skip."""
+    producer = Producer({"bootstrap.servers": broker.bootstrap})
+
+    def tap(keys: list[str], partition: int = -1) -> None:
+        for key in keys:
+            producer.produce("taps", "{}", key, partition)
+        assert producer.flush(30) == 0
+
+    cards = [f"card{number}" for number in range(100)]
+    total = "SELECT SUM(n) FROM tapped;"
+    server.run(declare("taps", "k STRING KEY, n INT", 4) +
+               "CREATE TABLE tapped AS SELECT k, COUNT(*) n FROM taps GROUP BY k;")
+    tap([""], 1)
+    tap(cards)
+    server.run("INSERT INTO taps VALUES ('a', 1), ('b', 1), ('c', 1), ('', 1);")
+    server.wait_for_rows(total, [[105]])
+
+    server.kill()
+    tap([""], 2)
+    server.start()
+    server.run(advice_for(server, "TAPPED", "also in partition 1.*(ALTER QUERY [^;]* SKIP RECORD [^;]*;)"))
+    tap(cards)
+    server.wait_for_rows(total, [[205]])
+
+    tap(["card0"], (zlib.crc32(b"card0") + 1) % 4)
+    server.run(advice_for(server, "TAPPED", "second partitioner.*(ALTER QUERY [^;]* DEAD LETTER;)"))
+    tap([""], 3)
+    tap(cards)
+    server.wait_for_rows(total, [[305]])
+
+
 def a_dropped_table_leaves_no_internal_topic(admin: AdminClient, server: SqlServer) -> None:
     def internal() -> list[str]:
         return [name for name in admin.list_topics(timeout=30).topics if name.startswith("_") and "SUMS" in name]
@@ -205,6 +238,7 @@ def main() -> None:
         the_advice_for_a_deleted_topic_works(broker, admin, server)
         the_advice_for_a_trimmed_input_keeps_the_results(broker, server)
         a_misplaced_key_stops_its_query_across_restarts(broker, server)
+        a_query_continues_past_misplaced_keys(broker, server)
         a_dropped_table_leaves_no_internal_topic(admin, server)
         a_trimmed_input_stays_reported_while_its_task_moves(broker, admin, server)
     print("queries followed their topics")

@@ -4,11 +4,14 @@
 //! producer hash keys with murmur2, and librdkafka by default with CRC-32. The planner samples a topic and repartitions
 //! it unless that is safe to omit. Streams stops a running query at a key that breaks this.
 
+mod producers;
+
 use highwater_client_machine::partition_of_key;
 use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::producers::Producers;
 use crate::plan::{Operation, Step};
 use crate::topics::{Edge, partition_count, sample};
 use crate::{Catalog, Platform, Source};
@@ -95,13 +98,21 @@ impl Step {
 /// The partitioners that put a key into this partition.
 fn partitioners_of(key: &[u8], partition: i32, partitions: i32) -> u8 {
     let mut partitioners = 0;
-    if partition_of_key(key, partitions as usize) as i32 == partition {
+    if by_murmur2(key, partitions) == partition {
         partitioners |= MURMUR2;
     }
-    if crc32fast::hash(key) % partitions.cast_unsigned() == partition.cast_unsigned() {
+    if by_crc32(key, partitions) == partition {
         partitioners |= CRC32;
     }
     partitioners
+}
+
+fn by_murmur2(key: &[u8], partitions: i32) -> i32 {
+    partition_of_key(key, partitions as usize) as i32
+}
+
+fn by_crc32(key: &[u8], partitions: i32) -> i32 {
+    (crc32fast::hash(key) % partitions.cast_unsigned()).cast_signed()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-use highwater_streams_engine::RawRecord;
+use highwater_streams_engine::{Culprit, RawRecord};
 
 use super::*;
 use crate::Venue;
@@ -52,7 +52,8 @@ fn a_query_with_a_fixed_layout_stops_at_misplaced_keys_with_advice_that_works() 
     fixture.run(&format!("CREATE STREAM first AS {JOIN};"));
 
     let advice = fixture.sandbox.take_stops().remove(0);
-    fixture.run(&advice[advice.find("SET").unwrap()..=advice.find(';').unwrap()]);
+    let (_, statements) = advice.split_once("To keep such records, run ").unwrap();
+    fixture.run(&statements[..=statements.find(';').unwrap()]);
     fixture.run(&format!("CREATE STREAM second AS {JOIN};"));
     assert_eq!(fixture.rows("SELECT * FROM second;").len(), 40);
 }
@@ -79,7 +80,92 @@ fn a_key_in_two_partitions_is_one_group() {
     assert_eq!(fixture.rows("SELECT n, COUNT(*) FROM g GROUP BY n;"), ["2|40"]);
 }
 
-/// `INSERT` places keys as Java does, so it gave a table of librdkafka a second row for each key.
+const COUNT: &str = "CREATE TABLE g AS SELECT k, COUNT(*) n FROM s GROUP BY k;";
+
+/// Runs the statement that skips the record at which `G` has stopped.
+fn skip_record(fixture: &mut Fixture) {
+    let culprit = fixture.status_of("G").culprit.unwrap();
+    assert!(matches!(culprit, Culprit::Record(_)));
+    let statement = fixture.query_of("G").way_on(&culprit);
+    fixture.run(&statement);
+}
+
+/// The key was evidence of a second partitioner, so no statement got the query past it.
+#[test]
+fn one_misplaced_key_fails_like_any_record() {
+    let mut fixture = with_sources(Venue::Interactive);
+    fixture.run(COUNT);
+    let misplace =
+        |fixture: &Fixture, key| fixture.produce("S", (LIBRDKAFKA(key) as i32 + 1) % 4, Some(key), Some(b"{}"));
+
+    fill(&fixture, "S", LIBRDKAFKA);
+    misplace(&fixture, "new");
+    fill(&fixture, "S", LIBRDKAFKA);
+    assert_eq!(fixture.rows("SELECT SUM(n) FROM g;"), ["40"]);
+    skip_record(&mut fixture);
+    assert_eq!(fixture.rows("SELECT SUM(n) FROM g;"), ["80"]);
+
+    misplace(&fixture, "key 1");
+    assert!(fixture.has_stopped("G"));
+    let statement = fixture.query_of("G").way_on(&Culprit::Result);
+    fixture.run(&statement);
+    misplace(&fixture, "key 2");
+    fill(&fixture, "S", LIBRDKAFKA);
+    assert_eq!(fixture.rows("SELECT n, COUNT(*) FROM g GROUP BY n;"), ["3|40"]);
+    assert!(!fixture.has_stopped("G"));
+}
+
+/// librdkafka places it at random.
+#[test]
+fn the_empty_key_shows_no_partitioner_and_fails_only_in_a_second_partition() {
+    for home in 0..4 {
+        let mut fixture = with_sources(Venue::Interactive);
+        fixture.run(COUNT);
+        fixture.produce("S", home, Some(""), Some(b"{}"));
+        fill(&fixture, "S", LIBRDKAFKA);
+        fixture.run("INSERT INTO s VALUES ('', 1);");
+        assert!(!fixture.has_stopped("G"));
+
+        fixture.produce("S", (home + 1) % 4, Some(""), Some(b"{}"));
+        fixture.produce("S", home, Some(""), Some(b"{}"));
+        skip_record(&mut fixture);
+        assert_eq!(fixture.rows("SELECT n FROM g WHERE LEN(k) = 0;"), ["3"]);
+    }
+}
+
+/// It always placed keys as Java does, which stopped the queries of a topic of librdkafka.
+#[test]
+fn insert_follows_the_partitioner_of_its_topic() {
+    for partitioner in [JAVA, LIBRDKAFKA] {
+        let mut fixture = with_sources(Venue::Interactive);
+        fixture.run(COUNT);
+        fill(&fixture, "S", partitioner);
+        fixture.produce("S", (partitioner("stray") as i32 + 1) % 4, Some("stray"), Some(b"{}"));
+        skip_record(&mut fixture);
+
+        for number in 30..50 {
+            fixture.run(&format!("INSERT INTO s VALUES ('key {number}', 1);"));
+        }
+        assert_eq!(fixture.rows("SELECT COUNT(*), SUM(n) FROM g;"), ["50|60"]);
+    }
+}
+
+#[test]
+fn insert_is_refused_for_an_unknown_partitioner_but_not_for_added_partitions() {
+    let custom: Partitioner = |key| u32::from(key.as_bytes()[key.len() - 1]) % 4;
+    let with_three: Partitioner = |key| partition_of_key(key.as_bytes(), 3) as u32;
+
+    for (partitioner, is_refused) in [(custom, true), (with_three, false)] {
+        let mut fixture = with_sources(Venue::Interactive);
+        fill(&fixture, "S", partitioner);
+
+        let error = fixture.try_rows("INSERT INTO s VALUES ('new', 1);").err();
+        assert_eq!(error.is_some_and(|message| message.contains("own producer")), is_refused);
+        assert_eq!(fixture.rows("SELECT n FROM s WHERE k = 'new';").is_empty(), is_refused);
+    }
+}
+
+/// A second partitioner gave a table a second row for each key.
 #[test]
 fn a_key_in_two_partitions_is_one_row_of_a_table_or_stops_its_query() {
     let count = "AS SELECT n, COUNT(*) c FROM t GROUP BY n;";

@@ -10,6 +10,7 @@ use highwater_streams_engine::RawRecord;
 
 use super::context::StatementContext;
 use super::{Action, HEADLESS, Venue};
+use crate::partitioning::Producers;
 use crate::planner::{Binder, Mode};
 use crate::records::Writer;
 use crate::source::{ROWTIME, position_of_name};
@@ -25,6 +26,8 @@ pub struct Inserter<'a> {
     source: Source,
     writer: Writer,
     partitions: i32,
+    /// Sampled at the first key.
+    producers: Option<Producers>,
     /// The key's columns, the value's, and `ROWTIME`.
     columns: Columns,
     pending: Vec<(i32, RawRecord)>,
@@ -66,7 +69,7 @@ impl<'a> Inserter<'a> {
 
         let writer = Writer::new(source, &platform.services().registry)?;
         let partitions = partition_count(platform, &source.topic)?;
-        Ok(Self { platform, source: source.clone(), writer, partitions, columns, pending: Vec::new() })
+        Ok(Self { platform, source: source.clone(), writer, partitions, producers: None, columns, pending: Vec::new() })
     }
 
     /// What the writer of these rows should know.
@@ -124,8 +127,21 @@ impl<'a> Inserter<'a> {
         if self.source.kind == SourceKind::Table && row.iter().any(is_null) {
             fail!("a row of a table needs its PRIMARY KEY");
         }
-        self.pending.push(self.writer.record(row, Some(values), time, self.partitions).map_err(Error::new)?);
+
+        let (partition, record) = self.writer.record(row, Some(values), time, self.partitions).map_err(Error::new)?;
+        let partition = match &record.key {
+            Some(key) if self.partitions > 1 => self.producers()?.partition_of(key, self.partitions),
+            Some(_) | None => partition,
+        };
+        self.pending.push((partition, record));
         Ok(())
+    }
+
+    fn producers(&mut self) -> Result<Producers> {
+        if let Some(producers) = self.producers {
+            return Ok(producers);
+        }
+        Ok(*self.producers.insert(Producers::of(self.platform, &self.source.topic, self.partitions)?))
     }
 
     fn position(&self, name: &Name) -> Result<usize> {
