@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::time::Now;
+use highwater_base::time::{Now, WallMs};
 use highwater_client_machine::{OutgoingRecord, partition_of_key};
 use highwater_serdes::{Data, Topic, Writable};
 pub use highwater_wire::records::Record as RawRecord;
@@ -311,6 +311,43 @@ impl TestDriver {
             self.run()?;
         }
         Ok(())
+    }
+
+    /// Sets the wall clock to a real one, and takes no step.
+    #[doc(hidden)]
+    pub fn set_wall_clock(&mut self, wall: WallMs) {
+        let passed_ms = u64::try_from(wall.0.saturating_sub(self.now.wall.0)).unwrap_or(0);
+        self.now.mono = self.now.mono + Duration::from_millis(passed_ms);
+        self.now.wall = wall;
+    }
+
+    /// Closes the windows that an application closes while its inputs get only filtered records, or only records that
+    /// are ahead of the wall clock. Returns whether an input has followed that clock.
+    ///
+    /// `next_time` is the lowest timestamp that the caller has yet to append. It takes the place of a probe.
+    #[doc(hidden)]
+    pub fn follow_outliers(&mut self, next_time: i64) -> Result<bool> {
+        let mut has_outliers = false;
+        let mut has_followed = false;
+        for input in self.tasks.iter_mut().flat_map(|(task, _)| &mut task.inputs) {
+            if self.topology.0.topics[input.topic].role != TopicRole::External {
+                continue;
+            }
+            let time = input.outliers.clock_time(self.now).unwrap_or(-1).min(next_time);
+            has_outliers |= !input.outliers.is_empty();
+            has_followed |= time > input.time;
+            input.time = input.time.max(time);
+        }
+
+        if has_outliers {
+            let graph = &*self.topology.0;
+            let shared = Shared { graph, layout: &self.layout, settings: &self.settings, globals: None };
+            for (task, _) in &mut self.tasks {
+                task.expect_outliers(shared);
+            }
+            self.run_until_idle()?;
+        }
+        Ok(has_followed)
     }
 
     /// Advances each input that reads a channel to the highest event time that a writer of the channel has reached.

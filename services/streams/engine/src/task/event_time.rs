@@ -124,12 +124,17 @@ impl Task {
         self.event_time.clocks = nodes.map(|node| (*node, -1)).collect();
     }
 
+    /// Lets the time of its inputs close windows from now on, since it may advance without a record that reaches them.
+    pub fn expect_outliers(&mut self, shared: Shared<'_>) {
+        if !std::mem::replace(&mut self.event_time.has_outliers, true) {
+            self.start_clocks(shared);
+        }
+    }
+
     /// Follows a record that was ahead of the wall clock.
     #[cold]
     pub(super) fn note_ahead(&mut self, time: i64, cx: &mut Context<'_>) {
-        if !std::mem::replace(&mut self.event_time.has_outliers, true) {
-            self.start_clocks(cx.shared);
-        }
+        self.expect_outliers(cx.shared);
         if self.has_retimed_clock || !self.event_time.clocks.is_empty() {
             cx.out.ahead = Some(time);
         }

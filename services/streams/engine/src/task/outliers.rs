@@ -50,6 +50,13 @@ impl Filtered {
     }
 }
 
+impl Ahead {
+    fn clock_time(&self, now: Now) -> Option<i64> {
+        let time = self.highest.min((now.wall.0 - CLOCK_MARGIN_MS) / STEP_MS * STEP_MS);
+        (self.since + AHEAD_PERIOD <= now.mono).then_some(time)
+    }
+}
+
 impl Outliers {
     /// Takes a record that was not filtered. Returns the time to which it advances its input, if any.
     #[inline]
@@ -97,6 +104,11 @@ impl Outliers {
         ahead.highest = ahead.highest.max(time);
     }
 
+    /// Whether the input's last record was an ordinary one.
+    pub fn is_empty(&self) -> bool {
+        self.filtered.is_none() && self.ahead.is_none()
+    }
+
     /// The highest timestamp of the records that were ahead.
     pub fn highest_ahead(&self) -> Option<i64> {
         self.ahead.as_ref().map(|ahead| ahead.highest)
@@ -105,9 +117,13 @@ impl Outliers {
     /// Whether an input at `time` needs to know its end, to follow the wall clock.
     pub fn begin_probe(&mut self, time: i64, now: Now) -> bool {
         let Some(ahead) = self.ahead.as_mut().filter(|ahead| ahead.log_end.is_none()) else { return false };
-        let target = ahead.highest.min((now.wall.0 - CLOCK_MARGIN_MS) / STEP_MS * STEP_MS);
-        ahead.target = (target > time && ahead.since + AHEAD_PERIOD <= now.mono).then_some(target);
+        ahead.target = ahead.clock_time(now).filter(|target| *target > time);
         ahead.target.is_some()
+    }
+
+    /// The time that the wall clock gives to an input that has no earlier record left, if any.
+    pub fn clock_time(&self, now: Now) -> Option<i64> {
+        self.ahead.as_ref()?.clock_time(now)
     }
 
     pub fn handle_log_end(&mut self, log_end: Option<i64>) {

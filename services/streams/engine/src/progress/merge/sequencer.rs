@@ -27,6 +27,8 @@ pub struct Sequencer {
     waits_for_holds: bool,
     /// The end of the records at the reading before the last.
     horizon: i64,
+    /// Records beyond this are ahead of the wall clock.
+    time_max: i64,
     bytes: usize,
 }
 
@@ -59,6 +61,7 @@ impl Sequencer {
             has_reported_records: false,
             waits_for_holds: false,
             horizon: 0,
+            time_max: i64::MAX,
             bytes: 0,
         }
     }
@@ -72,6 +75,11 @@ impl Sequencer {
     pub fn set_writers(&mut self, applications: &[String], is_only_input: bool) {
         self.writers = applications.iter().map(|application| writer_id(application)).collect();
         self.waits_for_holds = is_only_input && applications.len() == 1;
+    }
+
+    /// Sets the time beyond which a record is ahead of the wall clock. It then waits for no lane, and advances none.
+    pub fn set_time_max(&mut self, time_max: i64) {
+        self.time_max = time_max;
     }
 
     /// Takes fetched records, and the offset that is fetched next.
@@ -112,7 +120,7 @@ impl Sequencer {
     pub fn pop(&mut self) -> Option<RawRecord> {
         let (_, record) = self.first()?;
         let may_pass =
-            !self.has_reported_records || record.timestamp <= self.awaited_time(record.offset < self.horizon);
+            !self.has_reported_records || self.order_time(record) <= self.awaited_time(record.offset < self.horizon);
         if may_pass { self.pop_earliest() } else { None }
     }
 
@@ -134,7 +142,7 @@ impl Sequencer {
     /// The lowest timestamp to expect of the next record.
     pub fn next_time(&self) -> i64 {
         let waiting = self.first().map(|(_, record)| record).into_iter().chain(self.records.queue.front());
-        waiting.map(|record| record.timestamp).fold(self.awaited_time(true), i64::min)
+        waiting.map(|record| self.order_time(record)).fold(self.awaited_time(true), i64::min)
     }
 
     /// The memory of the records that wait.
@@ -159,7 +167,12 @@ impl Sequencer {
 
     fn first(&self) -> Option<(LaneKey, &RawRecord)> {
         let heads = self.lanes.iter().filter_map(|(key, lane)| Some((*key, lane.queue.front()?)));
-        heads.min_by_key(|(_, record)| record.timestamp)
+        heads.min_by_key(|(_, record)| (self.order_time(record), record.timestamp))
+    }
+
+    /// A record that is ahead must not block its lane, whose later records the other lanes would overtake.
+    fn order_time(&self, record: &RawRecord) -> i64 {
+        if record.timestamp > self.time_max { -1 } else { record.timestamp }
     }
 
     /// The time of the slowest lane that has no record and may get one.
@@ -207,7 +220,9 @@ impl Sequencer {
         self.has_reported_records |= key.is_some();
         let lane = self.lanes.entry(key).or_default();
         while let Some(record) = self.records.queue.pop_front_if(|record| record.offset < end) {
-            lane.time = lane.time.max(record.timestamp);
+            if record.timestamp <= self.time_max {
+                lane.time = lane.time.max(record.timestamp);
+            }
             lane.queue.push_back(record);
         }
         true
