@@ -228,6 +228,11 @@ impl Platform for Brokers {
         partitions.iter().map(|partition| records::offset(self.describer_of(topic), topic, *partition, at)).collect()
     }
 
+    fn high_watermarks(&self, topic: &str, partitions: &[i32]) -> Result<Vec<i64>> {
+        let describer = self.describer_of(topic);
+        partitions.iter().map(|partition| records::high_watermark(describer, topic, *partition)).collect()
+    }
+
     fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>> {
         if let Some(feed) = self.consume_own_rows(starts)? {
             return Ok(feed);

@@ -10,7 +10,8 @@ use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
 use highwater_service_join::Membership;
 use highwater_sql_engine::{
-    ERROR_KEYS, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, PROPERTIES, Settings, Venue,
+    ERROR_KEYS, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, PROPERTIES, Settings, TIME_AHEAD_KEY,
+    Venue,
 };
 use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::did_you_mean;
@@ -311,7 +312,9 @@ impl Config {
         // Users can list these properties, and a key that only a wildcard covers may hold a secret.
         let is_shown = |key: &str| {
             KEYS.iter().any(|known| known.name == key)
-                || key.strip_prefix(STREAMS_PREFIX).is_some_and(|name| PROPERTIES.contains(&name))
+                || key
+                    .strip_prefix(STREAMS_PREFIX)
+                    .is_some_and(|name| PROPERTIES.contains(&name) || name == TIME_AHEAD_KEY)
         };
         let shown = self.0.properties().iter().filter(|(key, _)| is_shown(key));
         let properties = shown.map(|(key, value)| (key.clone(), value.trim().to_owned()));

@@ -63,7 +63,7 @@ pub use self::records::has_connector_config;
 pub use self::reservation::Reservation;
 pub use self::sandbox::Sandbox;
 pub use self::session::{
-    Action, Discard, IDLE_PROPERTY, Inserter, Outcome, PROPERTIES, Parameter, Session, Settings, Venue,
+    Action, Discard, IDLE_PROPERTY, Inserter, Outcome, PROPERTIES, Parameter, Session, Settings, TIME_AHEAD_KEY, Venue,
 };
 pub use self::source::Source;
 

@@ -18,6 +18,10 @@ pub const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
 pub trait Platform {
     /// What queries are compiled with. Its registry has the caller's permissions.
     fn services(&self) -> &Services;
+    /// Whether the clock of its services runs, so that it shows which timestamps are in the future.
+    fn has_wall_clock(&self) -> bool {
+        true
+    }
     /// The latest catalog that this server knows.
     fn catalog(&self) -> Arc<Catalog>;
     /// Fails if changes to the catalog cannot be stored safely.
@@ -75,6 +79,10 @@ pub trait Platform {
     fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()>;
     /// The offset of a position in each of some partitions. Only committed records count.
     fn offsets(&self, topic: &str, partitions: &[i32], at: Position) -> Result<Vec<i64>>;
+    /// The end of each of some partitions, with the records of open transactions.
+    fn high_watermarks(&self, topic: &str, partitions: &[i32]) -> Result<Vec<i64>> {
+        self.offsets(topic, partitions, Position::Latest)
+    }
     /// Reads the committed records of partitions, each from an offset.
     fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>>;
 

@@ -3,11 +3,13 @@
 //! A push query is a `SELECT ... EMIT` that streams its rows to the client.
 //!
 //! The query scans records itself, merges them by event time, and passes each row to the task of its key. So neither
-//! the producers' partitioner nor a new partition matters to the topology.
+//! the producers' partitioner nor a new partition matters to the topology. The tasks have the platform's clock, and so
+//! treat filtered records and those from a fast clock as a persistent query's tasks do.
 
 mod captured;
 mod merge;
 mod progress;
+mod router;
 #[cfg(test)]
 mod tests;
 
@@ -15,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, WallMs};
 use highwater_client_machine::Position;
 use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
@@ -28,6 +30,7 @@ use highwater_streams_engine::{
 use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
+use self::router::Router;
 use crate::chains::needs_order;
 use crate::codec::debezium;
 use crate::plan::{Operation, Step};
@@ -36,10 +39,13 @@ use crate::records::RecordError;
 use crate::source::KeyWindow;
 use crate::topics::{self, Cursor, Subscription};
 use crate::topology::{Key, RESULT_TOPIC, Row, Scanner, parts_of, scattered_change};
-use crate::{Counts, ErrorHandling, ON_ERROR, Observer, Output, Plan, Platform, Polled, Session};
+use crate::{Counts, ON_ERROR, Observer, Output, Plan, Platform, Polled, Session};
 
+const APPLICATION: &str = "in-memory";
 /// The records that are processed between two looks at the client and the memory.
 const SLICE_RECORDS: usize = 256;
+/// How often time may advance without a record that reaches a window.
+const OUTLIER_INTERVAL_MS: u64 = 200;
 
 /// Where a push query starts and ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,7 +70,13 @@ struct PushQuery<'a> {
     merge: Merge,
     /// `None` unless the order of records that persistent queries write matters.
     progress: Option<Progress<'a>>,
+    router: Router,
+    /// The merge's idle time from when partitions share a task.
+    idle_ms: Option<u32>,
     driver: TestDriver,
+    /// How far a timestamp may be ahead of the clock and still advance time.
+    time_ahead_max_ms: i64,
+    outliers_followed_at_ms: i64,
     /// See [`Plan::delay_ms`].
     delay_ms: u32,
     /// Whether the delay may keep windows open that the records so far would have closed.
@@ -85,7 +97,7 @@ pub(crate) fn run(
     session: &Session,
     output: &mut dyn Output,
 ) -> Result<(Counts, bool)> {
-    let mut query = PushQuery::start(planned, extent, platform, session.error_handling()?, session.memory_bytes())?;
+    let mut query = PushQuery::start(planned, extent, platform, session)?;
     output.begin(&planned.plan.columns, true)?;
     let outcome = query.run(extent, session.memory_bytes(), output);
 
@@ -98,11 +110,15 @@ pub(crate) fn run(
 
 /// A driver that runs a topology in memory.
 pub(crate) fn driver(topology: &Topology, application: &str, partitions: impl Fn(&str) -> i32) -> Result<TestDriver> {
+    TestDriver::with_partitions(topology, streams_settings(application)?, partitions).map_err(Error::new)
+}
+
+fn streams_settings(application: &str) -> Result<StreamsSettings> {
     let keys = [("application.id", application), ("timestamp.after.max.ms", "9223372036854775807")];
     let keys = keys.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let mut settings = StreamsSettings::parse(&keys.into()).map_err(Error::new)?;
     settings.dead_letter_topic = None;
-    TestDriver::with_partitions(topology, settings, partitions).map_err(Error::new)
+    Ok(settings)
 }
 
 impl<'a> PushQuery<'a> {
@@ -110,9 +126,9 @@ impl<'a> PushQuery<'a> {
         planned: &'a StreamingPlan,
         extent: Extent,
         platform: &'a dyn Platform,
-        handling: ErrorHandling,
-        memory_bytes: usize,
+        session: &Session,
     ) -> Result<Self> {
+        let handling = session.error_handling()?;
         let plan = &planned.plan;
         let scattered_tables = scattered_tables(plan, platform)?;
         let mut laid_out = plan.clone();
@@ -140,14 +156,17 @@ impl<'a> PushQuery<'a> {
         };
 
         // Each task has its own stream time. Behind a repartition or a sink, only a single one keeps the merged order.
-        let has_repartition = plan.root.origins().contains(&None) || progress.is_some() || !scattered_tables.is_empty();
+        let is_single = has_repartition(plan) || progress.is_some() || !scattered_tables.is_empty();
         let partitions = subscription.partitions.iter().map(|cursor| cursor.partition + 1).max();
-        let tasks = partitions.filter(|_| depends_on_time(plan) && !has_repartition).unwrap_or(1);
+        let tasks = partitions.filter(|_| depends_on_time(plan) && !is_single).unwrap_or(1);
 
         // Only partitions that share a task can make each other's records late.
-        merge.set_idle_time(plan.partition_idle_ms().filter(|_| has_repartition));
+        let idle_ms = plan.partition_idle_ms();
+        merge.set_idle_time(idle_ms.filter(|_| is_single));
 
-        let mut driver = driver(&topology, "in-memory", |_| tasks)?;
+        let time_ahead_max_ms = time_ahead_max_ms(plan, platform, session)?;
+        let mut driver = driver(&topology, APPLICATION, |_| tasks)?;
+        driver.settings_mut().time_ahead_max_ms = time_ahead_max_ms;
         handling.apply(driver.settings_mut());
 
         let rows_left = planned.limit.unwrap_or(u64::MAX);
@@ -156,12 +175,16 @@ impl<'a> PushQuery<'a> {
             platform,
             subscription,
             scanners,
-            captured: CapturedRows::new(memory_bytes / 2),
+            captured: CapturedRows::new(session.memory_bytes() / 2),
             scattered_tables,
             is_in_record_order: planned.kind == SourceKind::Table && !keeps_tables(plan),
             merge,
             progress,
+            router: Router::new(tasks),
+            idle_ms,
             driver,
+            time_ahead_max_ms,
+            outliers_followed_at_ms: platform.services().environment.now_ms(),
             delay_ms,
             is_delaying: false,
             observer,
@@ -173,13 +196,19 @@ impl<'a> PushQuery<'a> {
 
     fn run(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
         let mut reservation = self.platform.reserve_memory();
+        self.read_high_watermarks()?;
         self.release_all()?;
         while self.rows_left > 0 {
+            self.read_clock();
             self.review_progress(extent, memory_bytes)?;
             let has_processed = self.process_slice(output)?;
             if let Some(error) = self.unreadable.take_if(|_| !has_processed) {
                 return Err(error);
             }
+            if !has_processed {
+                self.maybe_follow_outliers(output)?;
+            }
+
             let is_complete = extent == Extent::UpToNow && self.merge.is_at_end() && self.progress.is_none();
             if !has_processed && self.is_delaying && self.has_input_paused() {
                 self.settle(output)?;
@@ -202,6 +231,32 @@ impl<'a> PushQuery<'a> {
             output.progress(0, 0)?;
         }
         Ok(())
+    }
+
+    /// Gives the platform's time to all that must know which records are ahead of it.
+    fn read_clock(&mut self) {
+        let now_ms = self.now_ms();
+        self.driver.set_wall_clock(WallMs(now_ms));
+
+        let time_max = now_ms.saturating_add(self.time_ahead_max_ms);
+        self.merge.set_time_max(time_max);
+        if let Some(progress) = &mut self.progress {
+            progress.set_time_max(time_max);
+        }
+    }
+
+    /// Shows the windows that close while only filtered records come, or only records that are ahead of the clock.
+    fn maybe_follow_outliers(&mut self, output: &mut dyn Output) -> Result<()> {
+        let now_ms = self.now_ms();
+        if !self.merge.is_ordered() || now_ms.abs_diff(self.outliers_followed_at_ms) < OUTLIER_INTERVAL_MS {
+            return Ok(());
+        }
+        self.outliers_followed_at_ms = now_ms;
+
+        let outcome = self.driver.follow_outliers(self.merge.next_time());
+        let has_followed_clock = outcome.map_err(|error| explain_failure(&error, "at the end of a window"))?;
+        self.is_delaying |= has_followed_clock && self.delay_ms > 0;
+        self.show_results(output)
     }
 
     /// Whether the sources have not grown for twice the delay, which ends it in a persistent query too.
@@ -244,6 +299,7 @@ impl<'a> PushQuery<'a> {
         }
 
         let polled = self.subscription.poll()?;
+        self.read_clock();
         self.add_new_inputs();
         match polled {
             Polled::Records(index, records, next) => {
@@ -271,7 +327,16 @@ impl<'a> PushQuery<'a> {
             ends.fill(0);
         }
         self.merge.handle_ends(&ends, self.now_ms());
+        self.read_high_watermarks()?;
         self.release_all()
+    }
+
+    /// Finds the open transactions, whose records may be older than those of other partitions.
+    fn read_high_watermarks(&mut self) -> Result<()> {
+        if self.merge.is_ordered() {
+            self.merge.handle_high_watermarks(&self.subscription.high_watermarks()?);
+        }
+        Ok(())
     }
 
     /// Stops waiting for the writers at the query's end, or if the records that wait take too much memory.
@@ -429,7 +494,11 @@ impl<'a> PushQuery<'a> {
 
             let Cursor { topic, partition, .. } = self.subscription.partitions[index];
             let offset = record.offset;
-            self.driver.append(topic, None, record).map_err(Error::new)?;
+            let task = self.router.task_of(record.key.as_deref(), partition);
+            if task != partition {
+                self.merge.set_idle_time(self.idle_ms);
+            }
+            self.driver.append(topic, Some(task), record).map_err(Error::new)?;
             let outcome = self.driver.run();
             outcome.map_err(|error| explain_failure(&error, &format!("offset {offset} of {topic}-{partition}")))?;
             self.is_delaying = self.delay_ms > 0;
@@ -543,6 +612,21 @@ fn scattered_tables(plan: &Plan, platform: &dyn Platform) -> Result<BTreeSet<Str
         }
     }
     Ok(topics)
+}
+
+/// How far a timestamp may be ahead of the clock and still advance time.
+fn time_ahead_max_ms(plan: &Plan, platform: &dyn Platform, session: &Session) -> Result<i64> {
+    if !depends_on_time(plan) || !platform.has_wall_clock() {
+        return Ok(i64::MAX);
+    }
+    let default = streams_settings(APPLICATION)?.time_ahead_max_ms;
+    Ok(session.time_ahead_max_ms().unwrap_or(default))
+}
+
+/// Whether a plan passes rows through an internal topic.
+fn has_repartition(plan: &Plan) -> bool {
+    let is_union = |step: &Step| matches!(step.operation, Operation::UnionAll { repartitions: true });
+    plan.root.origins().contains(&None) || plan.root.steps().into_iter().any(is_union)
 }
 
 /// Whether a plan stores the rows of the tables that it reads.

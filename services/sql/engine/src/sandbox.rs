@@ -175,6 +175,10 @@ impl Platform for Sandbox {
         &self.services
     }
 
+    fn has_wall_clock(&self) -> bool {
+        false
+    }
+
     fn catalog(&self) -> Arc<Catalog> {
         Arc::clone(&self.state.borrow().catalog)
     }

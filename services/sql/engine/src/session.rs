@@ -44,6 +44,9 @@ use crate::{
     Columns, ERROR_KEYS, Entity, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, Output, Platform,
 };
 
+/// A key of Streams that push queries take from the server too.
+pub const TIME_AHEAD_KEY: &str = "stream.time.ahead.max.ms";
+
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
 pub const PROPERTIES: [&str; 17] = [
     "auto.offset.reset",
@@ -288,6 +291,11 @@ impl Session {
         let mut keys = self.settings.properties.clone();
         keys.extend(properties.clone());
         ErrorHandling::parse(&keys)
+    }
+
+    /// The server's value of [`TIME_AHEAD_KEY`], if it has one.
+    pub(crate) fn time_ahead_max_ms(&self) -> Option<i64> {
+        self.property(TIME_AHEAD_KEY)?.parse().ok()
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {

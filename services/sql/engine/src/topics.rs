@@ -76,13 +76,21 @@ impl<'a> Subscription<'a> {
     /// The present end of each partition, after a search for new ones.
     pub fn ends(&mut self) -> Result<Vec<i64>> {
         self.add_new_partitions()?;
+        self.read_offsets(|topic, partitions| self.platform.offsets(topic, partitions, Position::Latest))
+    }
 
-        let mut ends = Vec::new();
+    /// The end of each partition with the records of open transactions.
+    pub fn high_watermarks(&self) -> Result<Vec<i64>> {
+        self.read_offsets(|topic, partitions| self.platform.high_watermarks(topic, partitions))
+    }
+
+    fn read_offsets(&self, read: impl Fn(&str, &[i32]) -> Result<Vec<i64>>) -> Result<Vec<i64>> {
+        let mut offsets = Vec::new();
         for cursors in self.partitions.chunk_by(|one, next| one.topic == next.topic) {
             let partitions: Vec<_> = cursors.iter().map(|cursor| cursor.partition).collect();
-            ends.extend(self.platform.offsets(cursors[0].topic, &partitions, Position::Latest)?);
+            offsets.extend(read(cursors[0].topic, &partitions)?);
         }
-        Ok(ends)
+        Ok(offsets)
     }
 
     /// All records of a new partition are newer than the subscription, so it is read from its start.
@@ -133,6 +141,12 @@ pub(crate) fn partition_count(platform: &dyn Platform, topic: &str) -> Result<i3
 pub(crate) fn offsets(platform: &dyn Platform, topic: &str, at: Position) -> Result<Vec<i64>> {
     let partitions: Vec<_> = (0..partition_count(platform, topic)?).collect();
     platform.offsets(topic, &partitions, at)
+}
+
+/// The end of each partition of a topic, with the records of open transactions.
+pub(crate) fn high_watermarks(platform: &dyn Platform, topic: &str) -> Result<Vec<i64>> {
+    let partitions: Vec<_> = (0..partition_count(platform, topic)?).collect();
+    platform.high_watermarks(topic, &partitions)
 }
 
 /// The partitions that are not empty, with their offsets.

@@ -35,22 +35,28 @@ pub(super) async fn produce(session: &mut Session, topic: &str, records: Vec<(i3
 
 /// The offset of a position among a partition's committed records; `i64::MAX` for a time after the last of them.
 pub(super) fn offset(brokers: &Brokers, topic: &str, partition: i32, at: Position) -> Result<i64> {
+    let committed = |timestamp| list_offset(brokers, topic, partition, timestamp, Isolation::ReadCommitted);
     match at {
         Position::Offset(offset) => Ok(offset.0),
-        Position::Earliest => list_offset(brokers, topic, partition, EARLIEST),
-        Position::Latest => list_offset(brokers, topic, partition, LATEST),
+        Position::Earliest => committed(EARLIEST),
+        Position::Latest => committed(LATEST),
         Position::Timestamp(time) => {
-            let offset = list_offset(brokers, topic, partition, time.0)?;
+            let offset = committed(time.0)?;
             Ok(if offset < 0 { i64::MAX } else { offset })
         }
     }
 }
 
-fn list_offset(brokers: &Brokers, topic: &str, partition: i32, timestamp: i64) -> Result<i64> {
+/// The end of a partition, with the records of open transactions.
+pub(super) fn high_watermark(brokers: &Brokers, topic: &str, partition: i32) -> Result<i64> {
+    list_offset(brokers, topic, partition, LATEST, Isolation::ReadUncommitted)
+}
+
+fn list_offset(brokers: &Brokers, topic: &str, partition: i32, timestamp: i64, isolation: Isolation) -> Result<i64> {
     retry(&format!("cannot read {topic}-{partition}"), || {
         let leader = Target::Leader(TopicPartition::new(topic, PartitionIndex(partition)));
         let queries = vec![admin::offsets::at(partition, timestamp)];
-        let response = brokers.call(leader, admin::offsets::list([(topic, queries)], Isolation::ReadCommitted))?;
+        let response = brokers.call(leader, admin::offsets::list([(topic, queries)], isolation))?;
 
         let Some((_, row)) = admin::offsets::rows(&response).next() else {
             return Ok(Attempt::Rejected(ErrorCode::UnknownServerError, None));

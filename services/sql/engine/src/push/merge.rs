@@ -3,10 +3,14 @@
 //! A *reading* asks the brokers for the end offsets of all partitions. A record is *held* while it waits for readings,
 //! which show whether a partition with an empty queue has records that could be older.
 //!
+//! A record that is *ahead* of the wall clock says nothing about the time of its partition. As in a task of Streams, it
+//! is ordered by its *successor*, the next record that is not ahead. A queue without one counts as empty for the others.
+//!
 //! Invariants:
 //! * No record is taken while a partition with an empty queue is known to have more, or its writers are behind it.
 //! * If order matters, a record is taken only when every partition has one, or when the partitions' ends were read at
 //!   least [`HOLD_MS`] after it was written. An older record that is written later than that may be late.
+//! * If order matters, a record waits for the open transaction of a partition that has not passed its time.
 //! * With an idle time, a record also waits until every partition has reached its time, or has not grown for that long.
 
 use std::collections::VecDeque;
@@ -23,23 +27,29 @@ pub(super) struct Merge {
     /// For how long a partition that has stopped growing still holds back later records of the others.
     idle_ms: Option<u32>,
     ends_read_at_ms: Option<i64>,
+    /// Records beyond this are ahead.
+    time_max: i64,
 }
 
 #[derive(Default)]
 struct Input {
     /// With their event times as timestamps.
     queue: VecDeque<RawRecord>,
+    /// How many records at the front of the queue are ahead.
+    ahead: usize,
     /// The offset that is fetched next.
     next: i64,
     /// The partition's end at the last reading.
     end: i64,
+    /// The same with the records of open transactions, or 0 if order does not matter.
+    high_watermark: i64,
     /// Its end at the reading before. The records from here on are held.
     held_from: i64,
     /// The records before this only fill a table. They come first, and show no rows.
     shown_from: i64,
     /// The lowest timestamp to expect after the queue, if its writers report their progress.
     next_time: Option<i64>,
-    /// The highest timestamp that was taken.
+    /// The highest timestamp that was taken, and was not ahead.
     time: Option<i64>,
     /// The time of the last reading that found it longer, or else that of the first.
     grown_at_ms: Option<i64>,
@@ -54,7 +64,20 @@ pub(super) struct Taken {
 
 impl Merge {
     pub fn new(is_ordered: bool) -> Self {
-        Self { inputs: Vec::new(), is_ordered, idle_ms: None, ends_read_at_ms: None }
+        Self { inputs: Vec::new(), is_ordered, idle_ms: None, ends_read_at_ms: None, time_max: i64::MAX }
+    }
+
+    pub fn is_ordered(&self) -> bool {
+        self.is_ordered
+    }
+
+    /// Sets the time beyond which a record is ahead.
+    pub fn set_time_max(&mut self, time_max: i64) {
+        self.time_max = time_max;
+        for input in &mut self.inputs {
+            input.ahead = 0;
+            input.find_successor(time_max);
+        }
     }
 
     pub fn set_idle_time(&mut self, idle_ms: Option<u32>) {
@@ -79,6 +102,7 @@ impl Merge {
         let input = &mut self.inputs[index];
         input.queue.extend(records);
         input.next = next;
+        input.find_successor(self.time_max);
         self.check();
     }
 
@@ -99,9 +123,15 @@ impl Merge {
         self.check();
     }
 
+    pub fn handle_high_watermarks(&mut self, high_watermarks: &[i64]) {
+        for (input, high_watermark) in self.inputs.iter_mut().zip(high_watermarks) {
+            input.high_watermark = *high_watermark;
+        }
+    }
+
     /// Whether [`handle_ends`](Self::handle_ends) is due, because records are held.
     pub fn needs_ends(&self, now_ms: i64) -> bool {
-        self.may_read_ends(now_ms) && self.inputs.iter().any(|input| self.is_held(input))
+        self.may_read_ends(now_ms) && (0..self.inputs.len()).any(|index| self.is_held(index))
     }
 
     pub fn may_read_ends(&self, now_ms: i64) -> bool {
@@ -133,42 +163,84 @@ impl Merge {
     /// Whether all records were taken, and the readings show that no partition has grown for this long.
     pub fn is_quiet_for(&self, period_ms: u32) -> bool {
         // Records beyond the end have come after the last reading.
-        let is_quiet = |input: &Input| input.next == input.end && self.has_rested(input, period_ms);
+        let is_quiet =
+            |input: &Input| input.next == input.end && !input.has_unfetched() && self.has_rested(input, period_ms);
         self.is_empty() && self.inputs.iter().all(is_quiet)
     }
 
+    /// The lowest timestamp to expect of the records that are known and not taken yet.
+    pub fn next_time(&self) -> i64 {
+        let next_time = |input: &Input| {
+            let unfetched = input.has_unfetched().then(|| input.time.unwrap_or(-1));
+            input.order_time().or(unfetched).or(input.next_time)
+        };
+        self.inputs.iter().filter_map(next_time).min().unwrap_or(i64::MAX)
+    }
+
     pub fn take(&mut self) -> Option<Taken> {
+        let index = self.choose()?;
+        let input = &mut self.inputs[index];
+        let record = input.queue.pop_front()?;
+
+        if input.ahead == 0 {
+            input.time = input.time.max(Some(record.timestamp));
+        }
+        input.ahead = input.ahead.saturating_sub(1);
+        input.find_successor(self.time_max);
+        Some(Taken { index, is_shown: record.offset >= input.shown_from, record })
+    }
+
+    /// The partition whose first record comes next, unless that must wait.
+    fn choose(&self) -> Option<usize> {
         if self.inputs.iter().any(|input| input.queue.is_empty() && input.next < input.end) {
             return None;
         }
 
         let heads = self.inputs.iter().enumerate().filter_map(|(index, input)| {
             let head = input.queue.front()?;
-            Some((head.offset >= input.shown_from, head.timestamp, index))
+            Some((head.offset >= input.shown_from, input.order_time().unwrap_or(head.timestamp), index))
         });
-        let (is_shown, time, index) = heads.min()?;
-        if self.is_held(&self.inputs[index]) || is_shown && self.expects_earlier(time, index) {
-            return None;
+        let (is_shown, _, first) = heads.clone().min()?;
+        if !is_shown || self.may_take(first) {
+            return Some(first);
         }
 
-        let input = &mut self.inputs[index];
-        let record = input.queue.pop_front()?;
-        input.time = input.time.max(Some(time));
-        Some(Taken { index, record, is_shown })
+        // A partition is fetched only when its queue is empty, so records without a successor cannot wait for one.
+        let (.., ahead) = heads.filter(|(.., index)| self.inputs[*index].order_time().is_none()).min()?;
+        self.may_take(ahead).then_some(ahead)
     }
 
-    /// Whether the writers of another partition have yet to reach a record of this one.
+    fn may_take(&self, index: usize) -> bool {
+        let expects_earlier = self.inputs[index].order_time().is_some_and(|time| self.expects_earlier(time, index));
+        !expects_earlier && !self.is_held(index)
+    }
+
+    /// Whether another partition is known to have more, or its writers have yet to reach a record of this one.
     fn expects_earlier(&self, time: i64, index: usize) -> bool {
-        let mut empty = self.inputs.iter().enumerate().filter(|(_, input)| input.queue.is_empty());
-        empty.any(|(other, input)| input.next_time.is_some_and(|next_time| (next_time, other) < (time, index)))
+        self.exhausted_besides(index).any(|(other, input)| {
+            input.next < input.end || input.next_time.is_some_and(|next_time| (next_time, other) < (time, index))
+        })
     }
 
-    fn is_held(&self, input: &Input) -> bool {
+    fn is_held(&self, index: usize) -> bool {
+        let input = &self.inputs[index];
         let Some(head) = input.queue.front().filter(|head| self.is_ordered && head.offset >= input.shown_from) else {
             return false;
         };
-        let mut empty = self.inputs.iter().filter(|other| other.queue.is_empty());
-        empty.any(|other| head.offset >= input.held_from || self.may_have_paused(other, head.timestamp))
+
+        let time = input.order_time();
+        self.exhausted_besides(index).any(|(_, other)| {
+            // Records without a successor would wait for each other, since their partitions are not fetched.
+            let is_in_transaction = other.has_unfetched() && (time.is_some() || other.queue.is_empty());
+            head.offset >= input.held_from
+                || is_in_transaction && other.time.is_none_or(|reached| reached <= time.unwrap_or(head.timestamp))
+                || time.is_some_and(|time| self.may_have_paused(other, time))
+        })
+    }
+
+    /// The other partitions whose queues do not show which time comes next.
+    fn exhausted_besides(&self, index: usize) -> impl Iterator<Item = (usize, &Input)> {
+        self.inputs.iter().enumerate().filter(move |(other, input)| *other != index && input.order_time().is_none())
     }
 
     /// Whether a partition is behind a time and not idle yet, while no writer reports how far it has got.
@@ -187,6 +259,24 @@ impl Merge {
             assert!(input.held_from <= input.end, "a record is released only after a reading of the ends has seen it");
             assert!(input.shown_from <= input.held_from, "the records that fill a table are never held");
         }
+    }
+}
+
+impl Input {
+    /// The time by which the first record is ordered: its own, or its successor's.
+    fn order_time(&self) -> Option<i64> {
+        self.queue.get(self.ahead).map(|record| record.timestamp)
+    }
+
+    fn find_successor(&mut self, time_max: i64) {
+        while self.order_time().is_some_and(|time| time > time_max) {
+            self.ahead += 1;
+        }
+    }
+
+    /// Whether the last reading has found records that are not fetched, be they committed or not.
+    fn has_unfetched(&self) -> bool {
+        self.next < self.end.max(self.high_watermark)
     }
 }
 
@@ -254,6 +344,15 @@ mod tests {
         assert_eq!(times(&mut merge), [10]);
         merge.handle_ends(&[1, 1], 9500);
         assert_eq!(times(&mut merge), [20]);
+    }
+
+    #[test]
+    fn a_record_that_is_ahead_is_ordered_by_its_successor_or_makes_way_for_the_next_fetch() {
+        let mut merge = with_ends(true, &[4, 3]);
+        merge.set_time_max(100);
+        fetch(&mut merge, 0, &[900, 20, 901]);
+        fetch(&mut merge, 1, &[10, 15, 30]);
+        assert_eq!(times(&mut merge), [10, 15, 900, 20, 901]);
     }
 
     #[test]

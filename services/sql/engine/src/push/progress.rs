@@ -68,6 +68,12 @@ impl<'a> Progress<'a> {
         self.partitions.iter_mut().find(|sink| sink.input == input).map(|sink| &mut sink.sequencer)
     }
 
+    pub fn set_time_max(&mut self, time_max: i64) {
+        for sink in &mut self.partitions {
+            sink.sequencer.set_time_max(time_max);
+        }
+    }
+
     pub fn inputs(&self) -> impl Iterator<Item = (usize, &Sequencer)> {
         self.partitions.iter().map(|sink| (sink.input, &sink.sequencer))
     }
@@ -102,7 +108,7 @@ impl<'a> Progress<'a> {
         let mut sources = BTreeMap::new();
         for name in names {
             // The source of a former writer may be gone.
-            if let Ok(ends) = topics::offsets(self.server, name, Position::Latest)
+            if let Ok(ends) = topics::high_watermarks(self.server, name)
                 && let Ok(id) = self.server.topic_id(name)
             {
                 sources.insert(name.to_owned(), TopicEnds::new(id, ends.into_iter().map(Some).collect()));
