@@ -394,6 +394,14 @@ impl Replicas {
         let committed = self.committed.entry(pointer.id.partition()).or_default();
         committed.start = committed.start.max(Offset(pointer.start));
         committed.uploaded_end = committed.uploaded_end.max(pointer.end());
+        committed.is_pointer_retired = false;
+    }
+
+    /// The controller has dropped a partition's pointer.
+    pub fn pointer_retired(&mut self, partition: PartitionId) {
+        if let Some(committed) = self.committed.get_mut(&partition) {
+            committed.is_pointer_retired = true;
+        }
     }
 
     /// The latest time that brokers may agree on.

@@ -185,6 +185,7 @@ impl Oracle {
         if let Some(place) = self.places().into_iter().find(|place| self.partition_id(*place) == Some(id.partition())) {
             self.delete_asked(place, end);
         }
+        self.replicas.pointer_retired(id.partition());
         self.count("tier: log retired");
     }
 

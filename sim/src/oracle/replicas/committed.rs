@@ -33,6 +33,8 @@ pub struct Committed {
     pub delete_asked: Offset,
     /// The highest end of a pointer into tiered storage. A replica need not keep earlier records.
     pub uploaded_end: Offset,
+    /// Whether the newest image has dropped its pointer.
+    pub is_pointer_retired: bool,
     /// The highest high watermark.
     pub end: Offset,
     /// The newest epoch in which that grew.
@@ -183,6 +185,8 @@ impl Committed {
         // A compacted segment may be older and smaller than what was committed there. `DeleteRecords` removes records
         // of any age, and retention may then remove old ones after them.
         let from = from.max(self.start).max(self.delete_asked).max(self.uploaded_end);
+        // One commit may both move a pointer and drop it. Only a broker that learns of them apart has that pointer.
+        let from = seen.pointer_start.filter(|_| self.is_pointer_retired).map_or(from, |start| from.max(start));
         if self.compacted.is_some() || before.incarnation == 0 || to <= from {
             return Ok(());
         }
