@@ -2,7 +2,7 @@
 //!
 //! The producer creates no topic, since it would bring a deleted changelog back with the brokers' defaults. It waits for
 //! a missing one. So the member asks about the topics of records that are not acknowledged promptly, which lets the
-//! brokers auto-create them. The dead-letter topic is created in any case, and with a size limit of its own.
+//! brokers auto-create them. The dead-letter topic is created in any case, and with limits of its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,9 +27,10 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a topic may be unknown, since a broker's metadata can be behind.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(3);
 const CREATE_TIMEOUT_MS: i32 = 10_000;
-/// An input's limit is for compressed bytes, so its records can be far larger. This is within the brokers' default
-/// for the size of a request.
-const LETTER_LIMIT: (&str, &str) = ("max.message.bytes", "67108864");
+/// An input's limit is for compressed bytes, so its records can be far larger. This size is within the brokers' default
+/// for a request. A broker whose clock is behind must not reject a letter either.
+const LETTER_LIMITS: [(&str, &str); 2] =
+    [("max.message.bytes", "67108864"), ("message.timestamp.after.max.ms", "9223372036854775807")];
 
 /// Checks that the computed and dead-letter topics exist.
 #[derive(Default)]
@@ -43,7 +44,7 @@ pub(super) struct Destinations {
     creating: Option<CommandId>,
     /// Why the dead-letter topic cannot be created.
     creation_error: Option<ErrorCode>,
-    /// Whether the brokers have refused [`LETTER_LIMIT`]. The topic then gets their default.
+    /// Whether the brokers have refused [`LETTER_LIMITS`]. The topic then gets their defaults.
     is_limit_refused: bool,
     unknown_since: BTreeMap<Arc<str>, Instant>,
 }
@@ -137,8 +138,8 @@ impl Destinations {
             return Some("the topic does not exist".to_owned());
         }
         if self.creating.is_none() {
-            let limit = (!self.is_limit_refused).then_some(LETTER_LIMIT);
-            let topics = vec![admin::topics::new_topic(topic, -1, self.replication_factor, limit)];
+            let limits = LETTER_LIMITS.into_iter().filter(|_| !self.is_limit_refused);
+            let topics = vec![admin::topics::new_topic(topic, -1, self.replication_factor, limits)];
             let request = admin::topics::create(topics, CREATE_TIMEOUT_MS);
             self.creating = Some(requests.call(Target::Controller, request));
         }
