@@ -75,8 +75,8 @@ enum Step {
     StartInstances,
     /// Becomes the steps of a change, once its topics exist.
     Intervene(Change),
-    /// Waits until the first application has committed all records of an input.
-    AwaitCommitted(String),
+    /// Waits until the first application has committed the records of an input, up to so many in each partition.
+    AwaitCommitted(String, usize),
     /// Waits until all brokers have seen a change of a topic.
     AwaitCreated(String),
     AwaitDeleted(TopicId),
@@ -220,8 +220,8 @@ impl Administrator {
             Step::DeleteLocalState => self.wants_state_deleted = true,
             Step::StartInstances => self.wants_instances = true,
             Step::Intervene(change) => return self.intervene(change, host),
-            Step::AwaitCommitted(topic) => {
-                if !self.is_committed(topic, producer, host)? {
+            Step::AwaitCommitted(topic, records_max) => {
+                if !self.is_committed(topic, *records_max, producer, host)? {
                     return Some(vec![Step::Sleep(POLL_INTERVAL), step.clone()]);
                 }
             }
@@ -327,10 +327,17 @@ impl Administrator {
         Step::Call(Call::CommitOffsets(group.to_owned(), offsets))
     }
 
-    fn is_committed(&mut self, topic: &str, producer: &Producer, host: &mut Host<'_>) -> Option<bool> {
+    fn is_committed(
+        &mut self,
+        topic: &str,
+        records_max: usize,
+        producer: &Producer,
+        host: &mut Host<'_>,
+    ) -> Option<bool> {
         let offsets = self.call(&Call::FetchOffsets(self.applications.first()?.clone()), host)?;
         let is_at_end = |partition: TopicPartition| {
-            offsets.get(&partition).copied().unwrap_or(0) >= written_to(producer, &partition).count() as i64
+            let awaited = written_to(producer, &partition).count().min(records_max);
+            offsets.get(&partition).copied().unwrap_or(0) >= awaited as i64
         };
         Some(partitions_of(topic, self.scenario.partitions).all(is_at_end))
     }

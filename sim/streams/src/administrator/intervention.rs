@@ -11,6 +11,10 @@ use super::calls::Call;
 use super::{Administrator, REMEDIES_MAX, Step, partitions_of, while_stopped};
 use crate::scenario::Scenario;
 
+/// An output is lost after so many records of each partition. After a whole slow backlog, the faults would long have
+/// healed, and the time to settle would have to cover that backlog twice.
+const RECORDS_BEFORE_LOST_OUTPUT: usize = 20;
+
 /// A change from outside, and its time.
 #[derive(Clone, Debug)]
 pub struct Intervention {
@@ -46,18 +50,18 @@ impl Intervention {
     pub(super) fn prelude(&self, scenario: &Scenario) -> Vec<Step> {
         let intervene = Step::Intervene(self.change.clone());
         let awaited = match &self.change {
-            Change::RecreateInput(topic) | Change::TrimInput(topic) => Some(topic),
+            Change::RecreateInput(topic) | Change::TrimInput(topic) => Some((topic, usize::MAX)),
             // An output that is still empty would lose nothing.
-            Change::RecreateOutput(_) => scenario.inputs.first(),
+            Change::RecreateOutput(_) => scenario.inputs.first().map(|topic| (topic, RECORDS_BEFORE_LOST_OUTPUT)),
             Change::DeleteInternal
             | Change::TrimInternal
             | Change::ReconfigureInternal
             | Change::ResetOffsets
             | Change::Reset => None,
         };
-        if let Some(topic) = awaited {
+        if let Some((topic, records_max)) = awaited {
             let allow = Step::Allow(scenario.live.len() / 5);
-            let committed = Step::AwaitCommitted(topic.clone());
+            let committed = Step::AwaitCommitted(topic.clone(), records_max);
             return vec![allow, Step::Sleep(self.after), Step::AwaitProducer, committed, intervene];
         }
         vec![Step::Allow(usize::MAX), Step::Sleep(self.after), intervene]
