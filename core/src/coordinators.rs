@@ -21,6 +21,7 @@ mod hold;
 mod loading;
 mod machine;
 mod markers;
+mod share_starts;
 mod transactions;
 
 use std::collections::btree_map::Entry;
@@ -32,6 +33,7 @@ use highwater_wire::ErrorCode;
 use machine::Coordinator;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+pub(crate) use share_starts::MissingStarts;
 use transactions::EarlyCall;
 
 use crate::config::{GroupConfig, TransactionConfig};

@@ -14,7 +14,6 @@
 //! | `reader` | jobs that read the log, and the memory of their chunks |
 //! | `letters` | dead letters |
 //! | `retention` | which expired records no share group needs |
-//! | `starts` | start offsets that no subscription waits for |
 //!
 //! Invariants, asserted by [`SharePartitions::check`]:
 //! * Only partitions that are led here have queues.
@@ -31,7 +30,6 @@ mod reader;
 mod retention;
 mod runs;
 mod stagger;
-mod starts;
 mod suspicion;
 mod updates;
 mod warnings;
@@ -49,7 +47,6 @@ use self::letters::Letters;
 use self::queue::Queue;
 use self::reader::Reads;
 pub(crate) use self::retention::ProgressSurvey;
-pub(crate) use self::starts::MissingStarts;
 use self::suspicion::Rivals;
 use self::updates::Update;
 use self::writer::Writer;

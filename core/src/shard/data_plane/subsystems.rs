@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use highwater_wire::ErrorCode;
 
-use crate::coordinators::HostedCoordinators;
+use crate::coordinators::{HostedCoordinators, MissingStarts};
 use crate::group::GroupRequest;
 use crate::ids::{Offset, PartitionId};
 use crate::log::TransactionEnd;
@@ -15,7 +15,7 @@ use crate::partition::{Assignment, Hooks, LocalReplicas, PartitionsConfig};
 use crate::replicated::Origin;
 use crate::restore_points::RestorePoints;
 use crate::secret::Secret;
-use crate::share::{MissingStarts, ProgressSurvey, SharePartitions};
+use crate::share::{ProgressSurvey, SharePartitions};
 use crate::tiering::Tiering;
 use crate::time::{Instant, Now};
 

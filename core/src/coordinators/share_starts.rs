@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::coordinators::HostedCoordinators;
+use super::HostedCoordinators;
 use crate::metadata::Image;
 use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::{Instant, Reason};
