@@ -85,7 +85,6 @@ fn a_table_has_the_last_record_of_each_key() {
         (1, 2, "deleted", ""),
         (0, 5, "moved", r#"{"n":4}"#),
         (1, 3, "moved", r#"{"n":5}"#),
-        (1, 3, "", r#"{"n":6}"#),
     ] {
         fixture.produce(partition, timestamp, key, value);
     }
@@ -94,6 +93,9 @@ fn a_table_has_the_last_record_of_each_key() {
     fixture.check("select n from t where k in ('moved', 'deleted')", "4");
     fixture.check("select count(*) from t where n = 1 or rowoffset = 0", "0");
     fixture.check("select k from t where rowpartition = 0 order by k", "late;moved");
+
+    fixture.produce(1, 3, "", r#"{"n":6}"#);
+    assert_eq!(fixture.run("select * from t").unwrap_err().state, SqlState::DATA_EXCEPTION, "a row needs a key");
 }
 
 #[test]
