@@ -22,7 +22,7 @@ pub enum Partitioner {
 
 impl Partitioner {
     /// The partition of a key among `count`, or `None` if any will do.
-    pub(crate) fn partition(self, key: Option<&[u8]>, count: usize) -> Option<usize> {
+    pub fn partition(self, key: Option<&[u8]>, count: usize) -> Option<usize> {
         let bytes = key.unwrap_or_default();
         match self {
             Self::Random => None,

@@ -1,7 +1,8 @@
 //! Fails a record whose key is misplaced, so that it would miss an equal key in a store.
 //!
-//! Streams and Java's producer hash keys with murmur2, and librdkafka by default with CRC-32. Any partitioner works if
-//! all topics that reach a store have it, so a key outside its murmur2 partition is no error by itself.
+//! Streams and Java's producer hash keys with murmur2, librdkafka by default with CRC-32, and Sarama with FNV-1a. Any
+//! partitioner works if all topics that reach a store have it, so a key outside its murmur2 partition is no error by
+//! itself.
 //!
 //! Each input partition commits a [`Placement`], which covers every key that it has had: it lists them until they are
 //! too many to fit those partitioners by chance. Its partitioner is then *proven*, as that of a repartition is from the
@@ -21,7 +22,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use highwater_client_machine::partition_of_key;
+use highwater_client_machine::{Partitioner, partition_of_key};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -31,20 +32,31 @@ use crate::context::{Context, Shared};
 use crate::topology::{TopicId, TopicRole};
 use crate::{Error, ErrorKind, Fault, Remedy, Result};
 
-/// The bits of a [`Placement`].
+// The bits of a `Placement`. Each of the first six is an *explanation* of all its keys: one partitioner, or a mix of two.
 const MURMUR2: u8 = 1;
 const CRC32: u8 = 2;
-/// Each key is placed by one of the two, though perhaps not all by the same.
-const EITHER: u8 = 4;
+const FNV1A: u8 = 32;
+const MURMUR2_OR_CRC32: u8 = 4;
+const MURMUR2_OR_FNV1A: u8 = 64;
+const CRC32_OR_FNV1A: u8 = 128;
 const PROVEN: u8 = 8;
 /// The partition has had the empty key.
 const EMPTY_KEY: u8 = 16;
+
+const SINGLE: u8 = MURMUR2 | CRC32 | FNV1A;
+const MIXED: u8 = MURMUR2_OR_CRC32 | MURMUR2_OR_FNV1A | CRC32_OR_FNV1A;
+/// The clients' default partitioners, each with the explanations that include it.
+const KNOWN: [(Partitioner, u8); 3] = [
+    (Partitioner::Murmur2, MURMUR2 | MURMUR2_OR_CRC32 | MURMUR2_OR_FNV1A),
+    (Partitioner::Consistent, CRC32 | MURMUR2_OR_CRC32 | CRC32_OR_FNV1A),
+    (Partitioner::Fnv1a, FNV1A | MURMUR2_OR_FNV1A | CRC32_OR_FNV1A),
+];
 
 /// A partitioner is proven if another one would place the same keys alike with at most this probability.
 const CHANCE_MAX: f64 = 1.0 / 65_536.0;
 /// The keys that a topic's partitions list together, since all offsets of a commit must fit one batch.
 const TOPIC_KEYS: usize = 1024;
-/// The bounds of each partition's share. The proof of `EITHER` takes 39 keys in two partitions, and 8 in eight.
+/// The bounds of each partition's share. The proof of a mix takes 39 keys in two partitions, and 8 in eight.
 const KEYS_MIN: usize = 8;
 const KEYS_MAX: usize = 40;
 /// The bits of a key's hash that are kept.
@@ -53,7 +65,7 @@ const HASH_MASK: u64 = (1 << 48) - 1;
 /// What the keys of an input partition show about their partitioner. Checkpoints store it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Placement {
-    /// The partitioners that explain all keys so far, and whether that is proven.
+    /// The explanations that fit all keys so far, and whether they are proven.
     bits: u8,
     /// The hashes of its first keys. Empty once it is proven.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -81,7 +93,7 @@ enum Conflict {
 impl Placement {
     /// That of a topic without keys so far. `None` if its keys are not checked.
     pub(super) fn of(shared: Shared<'_>, topic: TopicId) -> Option<Self> {
-        is_checked(shared, topic).then(|| Self { bits: MURMUR2 | CRC32 | EITHER, keys: BTreeSet::new() })
+        is_checked(shared, topic).then(|| Self { bits: SINGLE | MIXED, keys: BTreeSet::new() })
     }
 
     /// What it becomes with a key. `None` if that changes nothing, which is the usual case.
@@ -97,7 +109,8 @@ impl Placement {
         let mut next = Self { bits, keys: self.keys.clone() };
         next.keys.insert(hash);
         if std::iter::repeat_n(next.chance(partitions), next.keys.len()).product::<f64>() <= CHANCE_MAX {
-            next.bits |= PROVEN;
+            // A mix explains nothing any more, and would cost a second hash for each key.
+            next.bits = next.bits & !MIXED | PROVEN;
             next.keys.clear();
         }
         Some(next)
@@ -113,30 +126,23 @@ impl Placement {
         self.bits & bits != 0
     }
 
-    /// Its bits without the partitioners that put a key elsewhere. The usual case needs one hash.
+    /// Its bits without the explanations that put a key elsewhere. The usual case needs one hash.
     fn narrowed(&self, key: &[u8], partition: usize, partitions: usize) -> u8 {
-        let fits_murmur2 = || partition_of_key(key, partitions) == partition;
-        let fits_crc32 = || crc32fast::hash(key) as usize % partitions == partition;
-
-        let mut bits = self.bits;
-        if self.has(MURMUR2) && !fits_murmur2() {
-            bits &= !MURMUR2;
+        let mut refuted = self.bits & (SINGLE | MIXED);
+        for (partitioner, explanations) in KNOWN {
+            if refuted & explanations != 0 && partitioner.partition(Some(key), partitions) == Some(partition) {
+                refuted &= !explanations;
+            }
         }
-        if self.has(CRC32) && !fits_crc32() {
-            bits &= !CRC32;
-        }
-        if bits & (MURMUR2 | CRC32) == 0 && self.has(EITHER) && !fits_murmur2() && !fits_crc32() {
-            bits &= !EITHER;
-        }
-        bits
+        self.bits & !refuted
     }
 
     /// The probability that a key of an unrelated partitioner fits it.
     fn chance(&self, partitions: usize) -> f64 {
         let one = 1.0 / partitions as f64;
-        if self.has(MURMUR2 | CRC32) {
+        if self.has(SINGLE) {
             one
-        } else if self.has(EITHER) {
+        } else if self.has(MIXED) {
             one * (2.0 - one)
         } else {
             1.0
@@ -198,7 +204,7 @@ impl KeyHomes {
 
 impl Homes {
     fn new() -> Self {
-        Self { common: MURMUR2 | CRC32, is_proven: false, partitions: BTreeMap::new() }
+        Self { common: SINGLE, is_proven: false, partitions: BTreeMap::new() }
     }
 
     fn of_repartition(partitions: usize) -> Self {
@@ -305,12 +311,13 @@ mod tests {
     use super::*;
     use crate::{Builder, RawRecord, Settings, Stream, TestDriver};
 
-    type Partitioner = fn(&[u8]) -> usize;
+    type Place = fn(&[u8]) -> usize;
     type Application = fn(Stream<i64, i64>, Stream<i64, i64>);
 
-    const JAVA: Partitioner = |key| partition_of_key(key, 4);
-    const LIBRDKAFKA: Partitioner = |key| crc32fast::hash(key) as usize % 4;
-    const CUSTOM: Partitioner = |key| usize::from(key[7]) % 4;
+    const JAVA: Place = |key| partition_of_key(key, 4);
+    const LIBRDKAFKA: Place = |key| crc32fast::hash(key) as usize % 4;
+    const SARAMA: Place = |key| Partitioner::Fnv1a.partition(Some(key), 4).unwrap();
+    const CUSTOM: Place = |key| usize::from(key[7]) % 4;
 
     const JOIN: Application = |left, right| _ = right.join_table("join", &left.group_by_key().count("n"), |_, n| n);
     const REKEYED: Application =
@@ -320,7 +327,7 @@ mod tests {
     const MERGE: Application = |left, right| left.merge(&right).to("out");
 
     /// Whether an application stops at some runs of keys, each in the input `left` or `right`.
-    fn stops(application: Application, checks_keys: bool, runs: &[(&str, Partitioner, Range<i64>)]) -> bool {
+    fn stops(application: Application, checks_keys: bool, runs: &[(&str, Place, Range<i64>)]) -> bool {
         let builder = Builder::new();
         application(builder.stream("left"), builder.stream("right"));
         let keys = [("application.id".into(), "app".into()), ("check.keys".into(), checks_keys.to_string())];
@@ -349,6 +356,8 @@ mod tests {
             (JOIN, JAVA, CUSTOM, true),
             (JOIN, JAVA, JAVA, false),
             (JOIN, LIBRDKAFKA, LIBRDKAFKA, false),
+            (JOIN, SARAMA, JAVA, true),
+            (JOIN, SARAMA, SARAMA, false),
             (JOIN, CUSTOM, CUSTOM, false),
             (REKEYED, LIBRDKAFKA, LIBRDKAFKA, true),
             (REKEYED, LIBRDKAFKA, JAVA, false),
@@ -369,12 +378,22 @@ mod tests {
 
     #[test]
     fn a_topic_that_changes_its_partitioner_stops_its_aggregation() {
-        assert!(stops(JOIN, true, &[("left", LIBRDKAFKA, 0..400), ("left", JAVA, 395..400)]));
+        for (first, second) in [(LIBRDKAFKA, JAVA), (SARAMA, JAVA), (SARAMA, LIBRDKAFKA), (JAVA, SARAMA)] {
+            assert!(stops(JOIN, true, &[("left", first, 0..400), ("left", second, 395..400)]));
+        }
+    }
+
+    #[test]
+    fn two_default_partitioners_stop_an_aggregation_before_any_key_is_repeated() {
+        for pair in [[JAVA, LIBRDKAFKA], [JAVA, SARAMA], [LIBRDKAFKA, SARAMA]] {
+            let runs: Vec<_> = (0..200).map(|key| ("left", pair[key as usize / 4 % 2], key..key + 1)).collect();
+            assert!(stops(JOIN, true, &runs));
+        }
     }
 
     /// The committed placement of each partition that has had these keys.
-    fn committed(keys: Range<i64>, place: Partitioner, partitions: usize) -> Vec<Placement> {
-        let mut placements = vec![Placement { bits: MURMUR2 | CRC32 | EITHER, keys: BTreeSet::new() }; partitions];
+    fn committed(keys: Range<i64>, place: Place, partitions: usize) -> Vec<Placement> {
+        let mut placements = vec![Placement { bits: SINGLE | MIXED, keys: BTreeSet::new() }; partitions];
         for key in keys.map(i64::to_be_bytes) {
             let placement = &mut placements[place(&key)];
             if let Some(next) = placement.with_key(&key, place(&key), partitions) {
@@ -386,8 +405,8 @@ mod tests {
 
     #[test]
     fn committed_placements_conflict_with_any_of_their_keys_in_another_partition() {
-        // However many keys the two known partitioners have placed, and the first ones of another.
-        for (place, counts) in [(JAVA, 1..120), (LIBRDKAFKA, 1..120), (CUSTOM, 1..60)] {
+        // However many keys a known partitioner has placed, and the first ones of another.
+        for (place, counts) in [(JAVA, 1..120), (LIBRDKAFKA, 1..120), (SARAMA, 1..120), (CUSTOM, 1..60)] {
             for count in counts {
                 let earlier = committed(0..count, place, 4);
                 for key in 0..count {
