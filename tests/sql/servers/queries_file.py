@@ -1,6 +1,7 @@
 """A queries file ends in right results across edits and restarts, or in an error whose advice works."""
 
 import json
+import os
 import struct
 import subprocess
 
@@ -57,6 +58,39 @@ def a_renamed_table_needs_another_topic(broker: Broker) -> None:
 
     with headless(broker, table="sums", amount="-n") as server:
         server.wait_for_rows("SELECT total FROM sums;", [[-3]])
+
+
+def an_edited_table_needs_another_topic_after_a_reset(broker: Broker) -> None:
+    def server_of(condition: str, settings: str = "") -> SqlServer:
+        script = declare("orders", "k STRING KEY, n INT") + settings
+        return SqlServer(broker, script=f"{script} CREATE TABLE large AS SELECT k, MAX(n) n FROM orders "
+                                        f"WHERE {condition} GROUP BY k;")
+
+    def reset() -> None:
+        command = [os.environ["HIGHWATER"], "streams", "reset", "_highwater-sql-default_query_CTAS_LARGE",
+                   "--bootstrap", broker.bootstrap]
+        # The server stays in the group until its session ends.
+        wait_for("the reset", lambda: subprocess.run(command, capture_output=True, check=False).returncode == 0, 60)
+
+    with server_of("n > 0") as server:
+        produce(broker.bootstrap, "orders", [("a", '{"n": 1}'), ("b", '{"n": 9}')])
+        server.wait_for_rows("SELECT k FROM large ORDER BY k;", [["a"], ["b"]])
+    with server_of("n > 5") as server:
+        wait_for("the advice", lambda: "another name" in str(server.run("SHOW QUERIES;")), 60)
+
+    reset()
+    assert "set another KAFKA_TOPIC" in failure_at_start(server_of("n > 5"))
+
+    with server_of("n > 0") as server:
+        produce(broker.bootstrap, "orders", [("c", '{"n": 2}')])
+        server.wait_for_rows("SELECT k FROM large ORDER BY k;", [["a"], ["b"], ["c"]])
+
+    with server_of("n > 5", "SET 'highwater.replace.keep.rows' = 'true';") as server:
+        produce(broker.bootstrap, "orders", [("d", '{"n": 2}'), ("e", '{"n": 7}')])
+        server.wait_for_rows("SELECT k FROM large ORDER BY k;", [["a"], ["b"], ["c"], ["e"]])
+
+    reset()
+    assert "set another KAFKA_TOPIC" in failure_at_start(server_of("n > 0"))
 
 
 def a_new_query_has_the_newest_layout_at_each_start(broker: Broker) -> None:
@@ -149,6 +183,7 @@ def main() -> None:
         a_changed_aggregate_needs_another_name(broker)
         a_renamed_source_is_not_inserted_again(broker)
         a_renamed_table_needs_another_topic(broker)
+        an_edited_table_needs_another_topic_after_a_reset(broker)
         a_new_query_has_the_newest_layout_at_each_start(broker)
         a_dead_letter_behind_a_repartition_is_the_source_record(broker)
         a_query_that_has_started_without_a_stored_layout_keeps_the_oldest(broker)

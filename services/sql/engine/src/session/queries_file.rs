@@ -6,12 +6,11 @@
 //! |---|---|
 //! | `layout/QUERY` | The [`Layout`] that the query starts from |
 //! | `source/QUERY/SOURCE/HASH` | The [`Shape`] that the registry first gave to a source with these statements |
-//! | `sink/QUERY/TOPIC` | Empty. The topic had no rows of another query, or the user has accepted them |
+//! | `sink/QUERY/TOPIC/N` | The hash of the query's Nth definition of a table. The topic had no rows of another one, or the user has accepted them |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, fail};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::OLD_ROWS_PROPERTY;
 use super::context::StatementContext;
 use super::define::Definition;
-use crate::plan::Layout;
+use crate::plan::{Layout, Sink};
 use crate::source::{Column, Format};
 use crate::{Catalog, Change, FileChoices, PersistentQuery, Source, topics};
 
@@ -40,22 +39,31 @@ pub(super) fn define(context: StatementContext<'_>, plan: Planning<'_>) -> Resul
     let oldest = Layout::oldest_of_file();
     let mut definition = plan(StatementContext { file_layout: Some(&oldest), ..context })?;
     let Some(choices) = context.platform.file_choices() else { return Ok(definition) };
-    let query = query_of(&definition).clone();
 
-    check_sink(context, choices, &definition)?;
-
-    let layout = layout_of(choices, &query.id)?;
+    let layout = layout_of(choices, &query_of(&definition).id)?;
     let context = StatementContext { file_layout: Some(&layout), ..context };
     if layout != oldest {
         definition = plan(context)?;
     }
 
+    let definition = with_first_columns(context, choices, plan, definition)?;
+    check_sink(context, choices, &definition)?;
+    Ok(definition)
+}
+
+/// Plans a query again if the registry has changed the columns of its sources since its first start.
+fn with_first_columns(
+    context: StatementContext<'_>,
+    choices: &dyn FileChoices,
+    plan: Planning<'_>,
+    definition: Definition,
+) -> Result<Definition> {
     // A stream's query without state can follow the latest schemas.
     let latest = query_of(&definition).plan()?;
     if latest.state_hash().is_none() && latest.result_hash().is_none() {
         return Ok(definition);
     }
-    let first = with_first_shapes(context.catalog, choices, &query)?;
+    let first = with_first_shapes(context.catalog, choices, query_of(&definition))?;
     if first.sources == context.catalog.sources {
         return Ok(definition);
     }
@@ -70,14 +78,19 @@ fn query_of(definition: &Definition) -> &PersistentQuery {
     query.expect("the statement creates a query")
 }
 
-/// Fails if a new query would add its rows to those that a table's topic has, unless that is accepted.
+/// Fails if a query that starts anew would add its rows to those of another definition, unless that is accepted.
 fn check_sink(context: StatementContext<'_>, choices: &dyn FileChoices, definition: &Definition) -> Result<()> {
     let query = query_of(definition);
-    let Some(sink) = query.plan()?.sink.map(|sink| sink.source).filter(|sink| sink.kind == SourceKind::Table) else {
-        return Ok(());
-    };
-    let key = format!("sink/{}/{}", query.id, sink.topic);
-    if choices.find(&key)?.is_some() {
+    let plan = query.plan()?;
+    let Some((hash, Sink { source: sink, .. })) = plan.result_hash().zip(plan.sink.as_ref()) else { return Ok(()) };
+    let hash = format!("{hash:08x}");
+
+    let key = |number: usize| format!("sink/{}/{}/{number}", query.id, sink.topic);
+    let mut earlier = Vec::new();
+    while let Some(hash) = choices.find(&key(earlier.len()))? {
+        earlier.push(hash);
+    }
+    if earlier.last() == Some(&hash) {
         return Ok(());
     }
 
@@ -85,17 +98,24 @@ fn check_sink(context: StatementContext<'_>, choices: &dyn FileChoices, definiti
     let is_accepted = context.session.flag(OLD_ROWS_PROPERTY) == Some(true);
     let has_rows = definition.new_topic.is_none()
         && !topics::filled_partitions(context.platform, &sink.topic, sink.partitions)?.is_empty();
-    if has_rows && !is_accepted && !choices.has_started(&query.id)? {
-        fail!(
-            "the table would mix the rows of two definitions, since {} is a new query and the topic {} has records. To \
-             compute all rows again, set another KAFKA_TOPIC. To keep the old ones, put SET '{OLD_ROWS_PROPERTY}' = \
-             'true'; before the statement",
-            query.id,
-            sink.topic
-        );
+    if has_rows && !is_accepted {
+        if !choices.has_started(&query.id)? {
+            fail!(
+                "the table would mix the rows of two definitions, since {} is new or was edited, and the topic {} has \
+                 records. To compute all rows again, set another KAFKA_TOPIC. To keep the old ones, put SET \
+                 '{OLD_ROWS_PROPERTY}' = 'true'; before the statement",
+                query.id,
+                sink.topic
+            );
+        }
+
+        // Its checkpoints stop an edited query, and leave the others running. It writes no row, so its hash is not kept.
+        if !earlier.is_empty() {
+            return Ok(());
+        }
     }
 
-    choices.choose(&key, "")?;
+    choices.choose(&key(earlier.len()), &hash)?;
     Ok(())
 }
 

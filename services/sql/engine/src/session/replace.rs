@@ -39,8 +39,7 @@ impl Plan {
         // A source that is only renamed gives the same rows.
         let describe = |step: &Step| match &step.operation {
             Operation::Scan(source, _) => {
-                let time = source.timestamp.iter().flat_map(|(column, pattern)| [Some(column), pattern.as_ref()]);
-                let time = list(time.flatten());
+                let time = time_column(source);
                 format!("Scan {} {} ({}) at ({time})", source.kind.noun(), source.topic, list(column_names(step)))
             }
             _ => step.to_string(),
@@ -51,9 +50,14 @@ impl Plan {
 }
 
 impl PersistentQuery {
-    /// A hash of how its plan computes the rows of a table, unless that table may have rows of another definition.
+    /// A hash of what its results depend on besides the state's signatures: for a table how its rows are computed,
+    /// unless it may have rows of another definition, and for a stream the event times in its state.
     pub fn result_hash(&self, plan: &Plan) -> Option<u32> {
-        plan.result_hash().filter(|_| !self.has_older_results)
+        let times = time_signatures(plan);
+        if times.is_empty() {
+            return plan.result_hash().filter(|_| !self.has_older_results);
+        }
+        Some(crc32fast::hash(list(times).as_bytes()))
     }
 }
 
@@ -70,8 +74,8 @@ pub(super) fn check_sink(old: &Source, new: &Source) -> Result<()> {
 
 /// The state that the query has must keep its meaning.
 pub(super) fn check_state(old: &Plan, new: &Plan) -> Result<()> {
-    let old = state_signatures(old);
-    let new = state_signatures(new);
+    let old = [state_signatures(old), time_signatures(old)].concat();
+    let new = [state_signatures(new), time_signatures(new)].concat();
     let Some(at) = (0..old.len().max(new.len())).find(|at| old.get(*at) != new.get(*at)) else { return Ok(()) };
 
     let old = old.get(at).map_or("nothing", String::as_str);
@@ -160,6 +164,31 @@ fn state_signatures(plan: &Plan) -> Vec<String> {
         signatures.push(format!("a result of ({columns})"));
     }
     signatures
+}
+
+/// Where the event times come from that a stream's query has stored. Those of a table are in its result's hash.
+fn time_signatures(plan: &Plan) -> Vec<String> {
+    if plan.root.kind() == SourceKind::Table {
+        return Vec::new();
+    }
+
+    let stores_times = |step: &&Step| match &step.operation {
+        Operation::Join(join) => join.within.is_some(),
+        Operation::Aggregate(aggregation) => aggregation.window.is_some(),
+        Operation::Over(_) | Operation::TopN(_) => true,
+        _ => false,
+    };
+    let describe = |source: &Source| {
+        let column = source.timestamp.as_ref().map_or_else(|| "ROWTIME".to_owned(), |_| time_column(source));
+        format!("the event time of {} from {column}", source.topic)
+    };
+    plan.root.steps().into_iter().filter(stores_times).flat_map(Step::sources).map(describe).collect()
+}
+
+/// A source's `TIMESTAMP` column with its pattern. Empty if it has none.
+fn time_column(source: &Source) -> String {
+    let parts = source.timestamp.iter().flat_map(|(column, pattern)| [Some(column), pattern.as_ref()]);
+    list(parts.flatten())
 }
 
 /// What the state of a step means, if it has any, and the rows that it stores or repartitions.

@@ -121,6 +121,35 @@ fn the_hash_of_a_table_covers_its_topic_its_formats_and_the_time_of_its_source()
     }
 }
 
+/// The stored rows had the times of one column, and were joined with rows that had those of the other.
+#[test]
+fn a_stream_whose_state_has_event_times_keeps_the_time_of_its_source() {
+    let declare = |time: &str| {
+        let with = format!("VALUE_FORMAT='JSON', PARTITIONS=1, TIMESTAMP='{time}'");
+        format!("CREATE OR REPLACE STREAM s (k STRING KEY, a BIGINT, b BIGINT) WITH ({with});")
+    };
+
+    for (select, has_times) in [
+        ("x.k, x.a, y.b FROM s x JOIN s y WITHIN 1 HOUR ON x.k = y.k", true),
+        ("k, b, SUM(a) OVER (PARTITION BY k ORDER BY ROWTIME RANGE 1 HOUR PRECEDING) n FROM s", true),
+        ("k, a, b FROM s", false),
+    ] {
+        let create = format!("CREATE OR REPLACE STREAM t AS SELECT {select};");
+        let mut fixture = Fixture::default();
+        fixture.run(&format!("{} {create} {create} {}", declare("a"), declare("b")));
+        let error = fixture.try_rows(&create).err().unwrap_or_default();
+        assert_eq!(error.contains("the event time of S from a"), has_times, "{select}: {error}");
+
+        let committed_hash = |time: &str| {
+            let mut fixture = Fixture::at(Venue::QueriesFile);
+            fixture.run(&format!("{} {create}", declare(time)));
+            let query = fixture.query_of("T");
+            query.result_hash(&query.plan().unwrap())
+        };
+        assert_eq!(committed_hash("a") != committed_hash("b"), has_times, "{select}");
+    }
+}
+
 #[test]
 fn a_removed_key_fails_the_statement_that_sets_it() {
     let error = Fixture::default().try_rows("SET 'highwater.drop.deletes.subjects' = 'false';").unwrap_err();
