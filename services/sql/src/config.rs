@@ -164,8 +164,8 @@ impl Sources {
     fn keys(&self) -> Result<Properties, Failure> {
         let mut keys = Properties::new();
         for pair in &self.set {
-            let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
-            keys.insert(key.trim().to_owned(), value.to_owned());
+            let (key, value) = split_pair(pair)?;
+            keys.insert(key.to_owned(), value.to_owned());
         }
         if let Some(servers) = self.bootstrap.clone() {
             keys.insert(BOOTSTRAP.to_owned(), servers);
@@ -391,6 +391,12 @@ fn keys_with_environment(file: Option<&Path>) -> Result<Properties, Failure> {
 fn file_keys(file: Option<&Path>) -> Result<Properties, Failure> {
     let text = file.map(|path| read(path, Comments::Properties)).transpose()?.unwrap_or_default();
     Ok(properties::parse(&text).into_iter().collect())
+}
+
+/// The key and the value of a `--set`.
+pub(crate) fn split_pair(pair: &str) -> Result<(&str, &str), Failure> {
+    let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
+    Ok((key.trim(), value))
 }
 
 pub(crate) fn read(path: &Path, comments: Comments) -> Result<String, Failure> {

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use highwater_program::failure::Failure;
 use highwater_program::terminal::sanitize::printable;
-use highwater_sql_engine::testing;
+use highwater_sql_engine::{Session, Settings, testing};
 use highwater_text::Comments;
 
-use crate::config::read;
+use crate::config::{read, split_pair};
 
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -27,18 +27,35 @@ pub(crate) struct Args {
     /// The records to expect, as JSON.
     #[arg(long, short = 'o', value_name = "FILE", requires = "sql_file")]
     output_file: Option<PathBuf>,
+    /// Set a key as SET does, before the first statement; repeatable.
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+}
+
+impl Args {
+    fn session(&self) -> Result<Session, Failure> {
+        let mut session = Session::new(Settings::default());
+        for pair in &self.set {
+            let (key, value) = split_pair(pair)?;
+            if !session.set(key, Some(value)).map_err(Failure::usage)? {
+                return Err(Failure::usage(format_args!("--set: {key} has no effect on a test")));
+            }
+        }
+        Ok(session)
+    }
 }
 
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let mut results = args
         .scripts
         .iter()
-        .map(|path| Ok((path, check_script(path, args.update)?)))
+        .map(|path| Ok((path, check_script(args.session()?, path, args.update)?)))
         .collect::<Result<Vec<_>, Failure>>()?;
     if let (Some(script), Some(inputs), Some(outputs)) = (&args.sql_file, &args.input_file, &args.output_file) {
         let statements = read(script, Comments::Sql)?;
-        let outcome =
-            testing::check_records(&statements, &read(inputs, Comments::None)?, &read(outputs, Comments::None)?);
+        let inputs = read(inputs, Comments::None)?;
+        let outputs = read(outputs, Comments::None)?;
+        let outcome = testing::check_records(args.session()?, &statements, &inputs, &outputs);
         results.push((script, outcome.err().map(|error| error.message)));
     }
     for (path, difference) in &results {
@@ -51,10 +68,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 }
 
 /// The first difference, if there is one.
-fn check_script(path: &Path, updates: bool) -> Result<Option<String>, Failure> {
+fn check_script(session: Session, path: &Path, updates: bool) -> Result<Option<String>, Failure> {
     // An update writes the comments back, so it must not replace bytes in them.
     let expected = read(path, if updates { Comments::None } else { Comments::Sql })?;
-    let found = match testing::transcript(&expected) {
+    let found = match testing::transcript(session, &expected) {
         Ok(found) if updates => return std::fs::write(path, found).map(|()| None).map_err(Failure::failed),
         Ok(found) => found,
         Err(error) => return Ok(Some(error.message)),

@@ -69,6 +69,16 @@ def an_error_ends_a_script(local):
     assert done.returncode == 1 and "did you mean AMOUNT?" in done.stderr and "next" not in done.stdout, done
 
 
+def a_test_takes_the_keys_of_its_servers(folder):
+    script = folder / "test.sql"
+    script.write_text(declare("a", "n INT") + "\nCREATE STREAM b AS SELECT 6 / n AS n FROM a;\n"
+                      "INSERT INTO a VALUES (0), (2);\nSELECT n FROM b;\n--> N\n--> 3\n")
+
+    assert "the query has stopped" in shell("test", script).stdout
+    assert shell("test", "--set", "highwater.on.error=skip", script).returncode == 0
+    assert "no effect" in shell("test", "--set", "highwater.on.eror=skip", script).stderr
+
+
 def the_editor_works(folder, *arguments):
     terminal, prompt = Terminal(folder, *arguments), r".*sql> "
     try:
@@ -99,6 +109,7 @@ def main():
         text_stays_text(local)
         scripts_run_as_people_save_them(local, broker.dir)
         an_error_ends_a_script(local)
+        a_test_takes_the_keys_of_its_servers(broker.dir)
         the_editor_works(broker.dir, *local)
         with SqlServer(broker) as server:
             remote = ["--server", server.url]

@@ -267,7 +267,7 @@ impl Session {
         columns.map(Some).map_err(|error| error.rendered(&text, piece.line))
     }
 
-    fn property(&self, key: &str) -> Option<&String> {
+    pub(crate) fn property(&self, key: &str) -> Option<&String> {
         let of_server = &self.settings.properties;
         self.properties.get(key).or(of_server.get(&format!("ksql.streams.{key}"))).or(of_server.get(key))
     }

@@ -10,7 +10,7 @@ use highwater_sql_expr::value::Text;
 use highwater_sql_syntax::{Piece, Result, Type, split};
 
 pub use self::records::check_records;
-use crate::{Outcome, Output, Sandbox, Session, Settings};
+use crate::{Outcome, Output, Sandbox, Session};
 
 /// Starts a line of expected output. To SQL it is a comment.
 const MARK: &str = "-->";
@@ -22,17 +22,18 @@ struct Lines {
 }
 
 /// Runs a script, and returns it with its `-->` lines replaced by each statement's actual output. A test passes if that
-/// changes nothing. Push queries start at the earliest offset.
+/// changes nothing. By default, push queries start at the earliest offset.
 ///
 /// # Errors
 /// The script cannot be divided into statements.
-pub fn transcript(script: &str) -> Result<String> {
+pub fn transcript(mut session: Session, script: &str) -> Result<String> {
     let lines = script.lines().filter(|line| !line.starts_with(MARK));
     let script: String = lines.flat_map(|line| [line, "\n"]).collect();
 
     let sandbox = Sandbox::default();
-    let mut session = Session::new(Settings::default());
-    session.set("auto.offset.reset", Some("earliest"))?;
+    if session.property("auto.offset.reset").is_none() {
+        session.set("auto.offset.reset", Some("earliest"))?;
+    }
 
     let mut transcript = String::new();
     let mut copied = 0;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use highwater_sql_engine::testing::transcript;
+use highwater_sql_engine::{Session, Settings};
 
 #[test]
 fn scripts_have_their_expected_output() {
@@ -10,7 +11,7 @@ fn scripts_have_their_expected_output() {
     for entry in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts")).unwrap() {
         let path = entry.unwrap().path();
         let expected = fs::read_to_string(&path).unwrap();
-        let found = transcript(&expected).unwrap();
+        let found = transcript(Session::new(Settings::default()), &expected).unwrap();
         if std::env::var_os("UPDATE_DOCS").is_some() {
             fs::write(&path, &found).unwrap();
         } else if let Some(((found, _), line)) = found.lines().zip(expected.lines()).zip(1..).find(|((a, b), _)| a != b)
@@ -26,5 +27,5 @@ fn scripts_have_their_expected_output() {
 #[test]
 fn a_script_with_crlf_runs_like_a_clean_one() {
     let clean = include_str!("scripts/select.sql");
-    assert_eq!(transcript(&clean.replace('\n', "\r\n")).unwrap(), clean);
+    assert_eq!(transcript(Session::new(Settings::default()), &clean.replace('\n', "\r\n")).unwrap(), clean);
 }

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use crate::records::{Reader, Writer};
 use crate::source::{Encoding, Slot, With};
-use crate::{Discard, NewTopic, Platform, Sandbox, Session, Settings, Source};
+use crate::{Discard, NewTopic, Platform, Sandbox, Session, Source};
 
 /// A record in the files of ksqlDB's test runner.
 #[derive(Deserialize)]
@@ -36,9 +36,9 @@ struct Bounds {
 ///
 /// # Errors
 /// A statement fails, a file is malformed, or a record differs.
-pub fn check_records(script: &str, inputs: &str, outputs: &str) -> Result<()> {
+pub fn check_records(session: Session, script: &str, inputs: &str, outputs: &str) -> Result<()> {
     let sandbox = Sandbox::default();
-    run_script(&sandbox, script)?;
+    run_script(session, &sandbox, script)?;
     for (record, number) in records(inputs, "inputs")?.iter().zip(1..) {
         write(&sandbox, record).map_err(|error| Error::new(format_args!("input {number}: {error}")))?;
         if let Some(stop) = sandbox.take_stops().first() {
@@ -57,8 +57,7 @@ pub fn check_records(script: &str, inputs: &str, outputs: &str) -> Result<()> {
 }
 
 /// Also creates the topics that the script takes to exist.
-fn run_script(sandbox: &Sandbox, script: &str) -> Result<()> {
-    let mut session = Session::new(Settings::default());
+fn run_script(mut session: Session, sandbox: &Sandbox, script: &str) -> Result<()> {
     for piece in split(script)? {
         if let (_, Statement::Create(create)) = session.parse(piece)?
             && let Ok(with) = With::new(&create.properties)
