@@ -109,6 +109,16 @@ QUERIES = {
 }
 
 
+def left_join(grace: str) -> Query:
+    """Without a grace period, it keeps its rows for a day."""
+    join = "FROM auction a LEFT JOIN person p"
+    columns = "p.name, p.city, a.id AS auction"
+    return Query("left join", ["auction", "person"],
+                 f"SELECT a.seller, {columns} {join} WITHIN 10 SECONDS {grace} ON a.seller = p.id",
+                 expected=f"SELECT {columns}, printf('%016x', a.seller) AS record_key {join} "
+                          "ON a.seller = p.id AND abs(a.ts - p.ts) <= 10000")
+
+
 def events(topic: str, counts: dict[str, int], began_ms: int) -> str:
     """A query for DuckDB. As in Nexmark, an event refers to recent people and auctions."""
     count = counts[topic]
@@ -149,6 +159,8 @@ class Nexmark:
         self.began_ms = int(time.time() * 1000) - SPAN_MS
         self.judge = duckdb.connect(config={"threads": 1})
         self.judge.execute("SET enable_progress_bar = false")
+        # By the name of a run: the size of its server's state folder at the end.
+        self.state_mib: dict[str, float] = {}
 
         path = broker.dir / "input.json"
         for topic in topics:
@@ -218,6 +230,8 @@ class Nexmark:
             with results.Results(self.judge, self.broker.bootstrap, server.dir, expectations) as output:
                 # By default the last windows close after 5 s of idleness, and 10 s more without a record.
                 verdict = output.wait(patience_seconds=25)[name]
+            blocks = sum(file.stat().st_blocks for file in (server.dir / "sql-state").rglob("*"))
+            self.state_mib[name] = blocks * 512 / 2**20
         if verdict.difference:
             print(f"{name}: wrong output; of {verdict.rows:,} rows {verdict.difference}", file=sys.stderr)
             if not other_build:
@@ -253,6 +267,19 @@ class Nexmark:
                 else:
                     pairs.append((ours, self.run_flink(f"flink-{name}-{number}", query)))
             footprint.print_comparison(f"{name}, {query.label}", "record", *zip(*pairs, strict=True))
+
+    def compare_grace(self, rounds: int) -> None:
+        queries = {"day": left_join(""), "short": left_join("GRACE PERIOD 5 SECONDS")}
+        runs: dict[str, list[Any]] = {label: [] for label in queries}
+        for number in range(rounds):
+            for label, query in queries.items():
+                runs[label].append(self.run_ours(f"{label}-{number}-", query))
+
+        print("| Query | By default | With 5 s of grace | Ratio |\n|---|---|---|---|")
+        footprint.print_comparison("Left join", "record", runs["day"], runs["short"])
+        day, short = (statistics.median(self.state_mib[f"{label}-{number}-"] for number in range(rounds))
+                      for label in queries)
+        print(f"| Left join, state on disk, MiB | {day:.0f} | {short:.0f} | {day / short:.1f} |")
 
 
 def alone(broker: Any) -> None:
@@ -295,11 +322,14 @@ def main() -> None:
     parser.add_argument("--bids", type=int, default=1_500_000, help="auctions and people are 60 and 20 %% of them")
     parser.add_argument("--rounds", type=int, default=3, help="the runs of each system")
     parser.add_argument("--alone", action="store_true", help="measure lookups and idle queries instead")
+    parser.add_argument("--state", action="store_true", help="measure what a day's rows cost an outer join instead")
     parser.add_argument("--against", type=Path, metavar="FOLDER", help="another build's programs, instead of Flink")
     options = parser.parse_args()
     with Broker(f"num.partitions={PARTITIONS}") as broker:
         if options.alone:
             alone(broker)
+        elif options.state:
+            Nexmark(broker, options.bids, {"auction", "person"}).compare_grace(options.rounds)
         else:
             names = options.queries or list(QUERIES)
             topics = {topic for name in names for topic in QUERIES[name].inputs}
