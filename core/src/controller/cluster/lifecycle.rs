@@ -13,7 +13,7 @@ use super::lease::Lease;
 use crate::config::BrokerConfig;
 use crate::controller::starts::ROLLED_BACK;
 use crate::controller::{ControllerRequest, ControllerResponse};
-use crate::ids::{BrokerId, Incarnation};
+use crate::ids::{BrokerId, Incarnation, Offset};
 use crate::leaps::Leaps;
 use crate::metadata::Image;
 use crate::metadata::features::CapabilityLevel;
@@ -54,6 +54,10 @@ pub struct Lifecycle {
     leaving: Leaving,
     /// The earliest end of a controlled shutdown. If its leaders stop too, a follower fetches their last records meanwhile.
     stays_until: Instant,
+    /// When it ends, once the controller has allowed that.
+    allowed_at: Option<Instant>,
+    /// This broker's [`stopping_since`](crate::metadata::Broker::stopping_since) in the last image.
+    stopping_since: Option<Offset>,
     /// Since when no broker has been active, during a controlled shutdown.
     all_inactive_since: Option<Instant>,
     pub lease: Lease,
@@ -93,6 +97,8 @@ impl Lifecycle {
             next_at: now,
             leaving: Leaving::No,
             stays_until: now,
+            allowed_at: None,
+            stopping_since: None,
             all_inactive_since: None,
             lease: Lease::new(config, now),
         }
@@ -118,6 +124,7 @@ impl Lifecycle {
     pub fn next_request(&mut self, now: Instant, image: &Image, is_active: bool) -> Option<ControllerRequest> {
         self.adopt_broker_epoch(image);
         self.review_lease(now, image, is_active);
+        self.review_permission(now, image);
 
         let are_all_inactive = self.leaving != Leaving::No && !image.brokers().any(|broker| image.is_active(broker.id));
         self.all_inactive_since = are_all_inactive.then(|| self.all_inactive_since.unwrap_or(now));
@@ -158,7 +165,8 @@ impl Lifecycle {
     fn leaves_at(&self) -> Option<Instant> {
         let Leaving::Until(end) = self.leaving else { return None };
         // If all brokers stop, nobody is left to hand over to, and soon no controller to say so.
-        Some(self.all_inactive_since.map_or(end, |since| end.min(since + self.interval)))
+        let without_successor = self.all_inactive_since.map(|since| since + self.interval);
+        [Some(end), self.allowed_at, without_successor].into_iter().flatten().min()
     }
 
     /// Handles the controller's response. An error is the reason why this broker cannot be part of the cluster.
@@ -188,7 +196,7 @@ impl Lifecycle {
                 // Without an epoch, the next request is a registration.
                 ErrorCode::StaleBrokerEpoch => self.stale_epoch = self.epoch.take(),
                 _ if response.should_shut_down && matches!(self.leaving, Leaving::Until(_)) => {
-                    self.leaving = Leaving::Until(self.stays_until.max(now))
+                    self.allowed_at = Some(self.stays_until.max(now));
                 }
                 _ if response.should_shut_down => self.is_replaced = self.is_stalled(),
                 _ => {}
@@ -314,6 +322,15 @@ impl Lifecycle {
         self.lease.review(now, may_lead && !is_active);
     }
 
+    /// Asks for a new permission to stop after a further handover, of which the other brokers may not know yet.
+    fn review_permission(&mut self, now: Instant, image: &Image) {
+        let since = image.broker(BrokerId(self.registration.broker_id)).and_then(|own| own.stopping_since);
+        let earlier = std::mem::replace(&mut self.stopping_since, since);
+        if earlier.is_some() && since > earlier && self.allowed_at.take().is_some() {
+            self.next_at = now;
+        }
+    }
+
     fn needs_request(&self, image: &Image, is_active: bool) -> bool {
         let own = || image.broker(BrokerId(self.registration.broker_id));
         let is_up_to_date = || {
@@ -351,7 +368,6 @@ mod tests {
     use highwater_wire::broker_heartbeat::BrokerHeartbeatResponse;
 
     use super::*;
-    use crate::ids::Offset;
     use crate::metadata::record::{BrokerChangeRecord, BrokerRecord, Id, Record};
 
     #[test]
@@ -416,6 +432,41 @@ mod tests {
             let now = Instant(0) + config.broker_heartbeat_interval;
             lifecycle.next_request(now, later, false);
             assert_eq!(lifecycle.take_gone(now), is_gone);
+        }
+    }
+
+    /// No other broker was active, so the stop was allowed at once. One became active and took the partitions while the
+    /// broker stayed, and the broker stopped before that one knew.
+    #[test]
+    fn a_handover_after_the_permission_to_stop_needs_a_new_permission() {
+        let config = Arc::new(BrokerConfig::default());
+        let mut stopping = Image::new(config.clone());
+        for (broker_id, incarnation) in [(1, 7), (2, 8)] {
+            let record = BrokerRecord { broker_id, incarnation: Id::new(incarnation), ..BrokerRecord::default() };
+            stopping.apply(Offset(broker_id.into()), &Record::Broker(record));
+        }
+        let stops =
+            Record::BrokerChange(BrokerChangeRecord { broker_id: 1, is_stopping: Some(true), ..Default::default() });
+        stopping.apply(Offset(3), &stops);
+        let mut handed_over = stopping.clone();
+        handed_over.apply(Offset(4), &stops);
+
+        let permission = BrokerHeartbeatResponse { should_shut_down: true, ..Default::default() };
+        let permission = ControllerResponse::BrokerHeartbeat(permission);
+        for (later, is_gone) in [(&stopping, true), (&handed_over, false)] {
+            let registration =
+                BrokerRegistrationRequest { broker_id: 1, incarnation_id: Uuid(7), ..Default::default() };
+            let mut lifecycle = Lifecycle::new(registration, &config, Instant(0));
+            lifecycle.leave(Instant(0), &stopping);
+            lifecycle.next_request(Instant(0), &stopping, false);
+            lifecycle.handle_response(Instant(0), &permission).unwrap();
+
+            let now = Instant(0) + config.broker_heartbeat_interval;
+            lifecycle.next_request(now, later, false);
+            assert_eq!(lifecycle.take_gone(now), is_gone);
+
+            lifecycle.handle_response(now, &permission).unwrap();
+            assert_eq!(lifecycle.take_gone(now), !is_gone);
         }
     }
 
