@@ -25,7 +25,10 @@ pub(in crate::simulation) fn overdue_retention(env: &Environment) -> Option<Stri
         let ms = config.retention_ms.map(i64::unsigned_abs).filter(|_| has_other_clocks && !has_leaps);
         let limit = AgeLimit { ms, bytes: config.retention_bytes };
         let applies = view.leads && config.delete && !config.compact && view.state.tier.is_none();
-        applies && view.log.aged_end(limit, earliest, view.high_watermark) > view.log.start_offset()
+
+        // Without a limit, only the segments that compaction has emptied are passed. They wait for one that expires.
+        let end_at = |limit| view.log.aged_end(limit, earliest, view.high_watermark);
+        applies && end_at(limit) > end_at(AgeLimit::default())
     };
 
     let prompt = env.brokers.iter().filter(|broker| broker.config.log_retention_check_interval <= CHECK_INTERVAL_MAX);
