@@ -260,7 +260,7 @@ fn check_keys(keys: &Config) -> Result<(), Error> {
 
 /// Finds at the start what would otherwise fail each task.
 fn check_settings(settings: &Settings) -> Result<(), Error> {
-    let [configs, offsets, statuses] = settings.storage_topics();
+    let [configs, offsets, statuses, _] = settings.storage_topics();
     if configs == offsets || offsets == statuses || statuses == configs {
         return Err(Error::config("the three storage topics must differ"));
     }
@@ -296,7 +296,7 @@ pub(crate) mod tests {
         let configs = [("segment.ms".to_owned(), "5".to_owned())].into();
         let expected = StorageTopic { name: "g-offsets".to_owned(), partitions: 25, replication_factor: 1, configs };
         assert_eq!((settings.mode, &settings.offset_topic), (Mode::Distributed, &expected));
-        assert_eq!(settings.storage_topics(), ["g-configs", "g-offsets", "s"]);
+        assert_eq!(settings.storage_topics(), ["g-configs", "g-offsets", "s", "__connect-repairs"]);
         assert_eq!(settings.client.keys().collect::<Vec<_>>(), ["bootstrap.servers", "ssl.protocol"]);
         assert_eq!(settings.consumer["fetch.min.bytes"], "2");
     }

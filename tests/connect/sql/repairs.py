@@ -1,17 +1,23 @@
-"""A copy equals its source, or has a lasting warning whose advice repairs it."""
+"""A copy becomes equal to its source by itself, or a task stops and names the way on."""
 
 import os
 import re
 import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from random import Random
 
+from confluent_kafka import OFFSET_END, TopicPartition
+from confluent_kafka.admin import AdminClient
 from harness import wait_for
 from replicas import REPLICA
 from servers import Postgres
-from setting import Setting
+from setting import SCHEMALESS, Setting
 from sink import UPSERT
 from surroundings import warnings
 
 PARTITIONED = {"topic.creation.default.partitions": 4, "topic.creation.default.replication.factor": 1}
+UNWRAP = {"transforms": "unwrap", "transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState"}
 
 
 def command(it: Setting, *arguments: str) -> None:
@@ -28,46 +34,199 @@ def stop(it: Setting, name: str) -> None:
     wait_for("the end of the tasks", lambda: not it.worker.status(name)["tasks"])
 
 
-def a_repair_after_a_lost_slot_reaches_each_sink_or_warns(it: Setting) -> None:
+def expect_copies(it: Setting, source: Postgres, query: str, table: str, copies: list[str]) -> None:
+    for copy in copies:
+        it.expect(query.format(copy), source.sql(query.format(table)))
+
+
+def a_repair_follows_truncations_and_migrations_by_itself(it: Setting) -> None:
+    """The copies kept the truncated rows and the old values, while all connectors ran."""
+    with Postgres() as source:
+        source.sql("CREATE TABLE goods (id int, kind text, price int, PRIMARY KEY (id, kind));"
+                   "INSERT INTO goods SELECT n, 'a''b', n FROM generate_series(1, 600) n")
+        it.worker.put("goods-in", source.capture("mall") | PARTITIONED)
+        wait_for("topic", lambda: it.read("mall.public.goods"), interval=1)
+        routed = {"table.name.format": "${topic}", "transforms": "name", "transforms.name.type": "RegexRouter",
+                  "transforms.name.regex": ".*", "transforms.name.replacement": "goods_routed"}
+        sinks = {"goods": {"tasks.max": 3, "table.name.format": "${source.table}"}, "goods_unwrapped": UNWRAP,
+                 "goods_routed": routed, "goods_kept": {"delete.enabled": False}}
+        for name, keys in sinks.items():
+            it.sink(name, UPSERT | {"topics": "mall.public.goods", "table.name.format": name} | keys)
+        *copies, kept = sinks
+
+        query = "SELECT id, kind, price FROM {} ORDER BY id"
+        expect_copies(it, source, query, "goods", copies)
+        for change in ("ALTER TABLE goods ALTER price TYPE bigint USING price * 100",
+                       "ALTER TABLE goods ALTER id TYPE int USING id + 1000", "TRUNCATE goods",
+                       "INSERT INTO goods VALUES (1, 'x', 1), (2, 'x', 2)",
+                       "TRUNCATE goods; INSERT INTO goods VALUES (2, 'x', 3)"):
+            source.sql(change)
+            expect_copies(it, source, query, "goods", copies)
+        it.expect(f"SELECT count(*) FROM {kept}", [(1202,)])
+        wait_for("no warning", lambda: not any(warnings(it, name) for name in ["goods-in", *sinks]))
+
+        # A replay brings the old rows back, and meets the same repair again.
+        stop(it, "goods")
+        it.worker.call("DELETE", "/connectors/goods/offsets")
+        source.sql("INSERT INTO goods VALUES (3, 'x', 3)")
+        command(it, "resume", "goods")
+        expect_copies(it, source, query, "goods", ["goods"])
+
+
+def a_repair_never_lacks_a_row_despite_writes_and_kills(it: Setting) -> None:
+    """The rows below 1000 never change. The topic is compacted, and the source unwraps its rows."""
+    with Postgres() as source, ThreadPoolExecutor() as pool:
+        source.sql("CREATE TABLE seats (id int PRIMARY KEY, n int); "
+                   "INSERT INTO seats SELECT generate_series(0, 1999), 0")
+        keys = PARTITIONED | UNWRAP | {"topic.creation.default.cleanup.policy": "compact"}
+        it.worker.put("seats-in", source.capture("hall") | keys | {"incremental.snapshot.chunk.size": 200})
+        wait_for("topic", lambda: it.read("hall.public.seats"), interval=1)
+        it.sink("seats", UPSERT | {"topics": "hall.public.seats", "table.name.format": "seats", "tasks.max": 2})
+        it.expect("SELECT count(*) FROM seats", [(2000,)])
+
+        def repair() -> None:
+            for kills in True, False:
+                it.sql("INSERT INTO seats (id) VALUES (-1)")
+                command(it, "snapshot", "seats-in", "public.seats", "--repair")
+                if kills:
+                    it.worker.kill()
+                    it.worker.start()
+                it.expect("SELECT id FROM seats WHERE id < 0", [])
+
+        repairs = pool.submit(repair)
+        random = Random(1)
+        while not repairs.done():
+            source.sql(f"DELETE FROM seats WHERE id = {random.randrange(1000, 3000)};"
+                       f"INSERT INTO seats VALUES ({random.randrange(1000, 3000)}, 0) "
+                       "ON CONFLICT (id) DO UPDATE SET n = seats.n + 1")
+            assert it.sql("SELECT count(*) FROM seats WHERE id BETWEEN 0 AND 999") == [(1000,)]
+            time.sleep(0.02)
+        repairs.result()
+        expect_copies(it, source, "SELECT id, n FROM {} ORDER BY id", "seats", ["seats"])
+
+
+def a_repair_after_a_lost_slot_reaches_each_sink(it: Setting) -> None:
     with Postgres() as source:
         source.sql("CREATE TABLE stock (id int PRIMARY KEY); INSERT INTO stock SELECT generate_series(1, 40)")
-        it.worker.put("stock-in", source.capture("depot") | PARTITIONED)
+        it.worker.put("stock-in", source.capture("depot") | PARTITIONED | {"snapshot.mode": "when_needed"})
         it.sql("CREATE TABLE referenced (id int PRIMARY KEY)")
         it.sql("CREATE TABLE referring (id int, FOREIGN KEY (id) REFERENCES referenced (id) ON DELETE CASCADE)")
         wait_for("topic", lambda: it.read("depot.public.stock"), interval=1)
-        unwrap = {"transforms": "unwrap", "transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState"}
         sinks = {"stock": REPLICA | {"tasks.max": 3}, "untruncated": UPSERT, "referenced": REPLICA,
-                 "unwrapped": REPLICA | unwrap}
+                 "unwrapped": REPLICA | UNWRAP}
         for name, keys in sinks.items():
             it.sink(name, keys | {"topics": "depot.public.stock", "table.name.format": name})
-        it.expect("SELECT count(*) FROM stock", [(40,)])
+        query = "SELECT id FROM {} ORDER BY id"
+        expect_copies(it, source, query, "stock", list(sinks))
 
         stop(it, "stock-in")
         wait_for("idle slot", lambda: not source.sql("SELECT 1 FROM pg_replication_slots WHERE active"))
         source.sql("SELECT pg_drop_replication_slot('debezium'); DELETE FROM stock WHERE id > 20")
         command(it, "resume", "stock-in")
-        it.expect_failure("stock-in", "reset its offsets")
-        stop(it, "stock-in")
-        it.worker.call("DELETE", "/connectors/stock-in/offsets")
-        command(it, "resume", "stock-in")
-        it.worker.wait_for_tasks("stock-in")
-        expect_warning(it, "stock-in", "snapshot stock-in public.stock --replace")
+        expect_copies(it, source, query, "stock", list(sinks))
 
+        # A sink that does not apply the truncations of a replacement applies its repair.
+        for name in sinks:
+            it.sql(f"INSERT INTO {name} VALUES (99)")
         command(it, "snapshot", "stock-in", "public.stock", "--replace")
-        it.expect("SELECT count(*), max(id) FROM stock", [(20, 20)])
+        expect_copies(it, source, query, "stock", list(sinks))
         expect_warning(it, "stock-in", "has sent a truncation to several partitions")
         command(it, "acknowledge", "stock-in", "--subject", "other consumers of public.stock")
-        wait_for("the end of the warnings", lambda: not warnings(it, "stock-in") + warnings(it, "stock"))
-        expect_warning(it, "untruncated", "Set truncate.enabled=true")
-        expect_warning(it, "referenced", "Set foreign.key.checks=false")
-        expect_warning(it, "unwrapped", "has dropped the truncation")
+        wait_for("the end of the warnings", lambda: not any(warnings(it, name) for name in ["stock-in", *sinks]))
 
         # A replay meets the same truncations again.
         stop(it, "stock")
         it.worker.call("DELETE", "/connectors/stock/offsets")
         source.sql("INSERT INTO stock SELECT generate_series(51, 70)")
         command(it, "resume", "stock")
-        it.expect("SELECT count(*), sum(id) FROM stock", source.sql("SELECT count(*), sum(id) FROM stock"))
+        expect_copies(it, source, query, "stock", ["stock"])
+
+
+def a_repair_stops_a_sink_that_cannot_account_for_a_row(it: Setting) -> None:
+    with Postgres() as source:
+        for schema, row in ("eu", 1), ("us", 2):
+            source.sql(f"CREATE SCHEMA {schema}; CREATE TABLE {schema}.tolls (id int PRIMARY KEY);"
+                       f"INSERT INTO {schema}.tolls VALUES ({row})")
+        it.worker.put("tolls-in", source.capture("road"))
+        wait_for("topic", lambda: it.read("road.us.tolls"), interval=1)
+        it.sql("CREATE TABLE given (id int PRIMARY KEY)")
+        base = {key: value for key, value in UPSERT.items() if key != "delete.enabled"} | {"topics": "road.eu.tolls"}
+        deletes = {"delete.enabled": True}
+        filtered = {"transforms": "f", "transforms.f.type": "org.apache.kafka.connect.transforms.Filter",
+                    "transforms.f.predicate": "p", "predicates": "p",
+                    "predicates.p.type": "org.apache.kafka.connect.transforms.predicates.RecordIsTombstone"}
+        # For each table: its keys, the phrase of its error, the key that continues, and the rows that are left.
+        sinks = {
+            "merged": (deletes, "other topics or an application", {"repair.delete.enabled": False}, [(1,), (2,)]),
+            "given": (deletes, "add given to exclusive.tables", {"exclusive.tables": "given"}, []),
+            "undecided": ({}, "set delete.enabled=true", deletes, []),
+            "filtered": (deletes | filtered, "a filter of the sink", {"repair.delete.enabled": True}, []),
+        }
+        for name, (keys, *_) in sinks.items():
+            it.sink(name, base | keys | {"table.name.format": name})
+            it.expect(f"SELECT id FROM {name}", [(1,)])
+        it.sink("merged-us", UPSERT | {"topics": "road.us.tolls", "table.name.format": "merged",
+                                       "offsets.table.name": "road_offsets"})
+        it.expect("SELECT count(*) FROM merged", [(2,)])
+
+        source.sql("TRUNCATE eu.tolls")
+        for name, (keys, phrase, way_on, _) in sinks.items():
+            it.expect_failure(name, phrase)
+            assert (1,) in it.sql(f"SELECT id FROM {name}")
+            it.sink(name, base | keys | way_on | {"table.name.format": name})
+        source.sql("INSERT INTO eu.tolls VALUES (3)")
+        for name, (*_, left) in sinks.items():
+            it.expect(f"SELECT id FROM {name} ORDER BY id", [*left, (3,)])
+
+
+def a_repair_whose_records_are_gone_deletes_nothing(it: Setting) -> None:
+    with Postgres() as source:
+        source.sql("CREATE TABLE pens (id int PRIMARY KEY); INSERT INTO pens VALUES (1)")
+        it.worker.put("pens-in", source.capture("desk"))
+        keys = UPSERT | {"topics": "desk.public.pens", "table.name.format": "pens"}
+        it.sink("pens", keys | {"repair.delete.enabled": False})
+        it.expect("SELECT id FROM pens", [(1,)])
+        source.sql("TRUNCATE pens; INSERT INTO pens VALUES (2)")
+        it.expect("SELECT id FROM pens ORDER BY id", [(1,), (2,)])
+
+        admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
+        for deleted in admin.delete_records([TopicPartition("desk.public.pens", 0, OFFSET_END)]).values():
+            deleted.result()
+        it.sink("pens", keys | {"repair.delete.enabled": True})
+        it.expect_failure("pens", "records are gone", "--repair")
+        assert it.sql("SELECT count(*) FROM pens") == [(2,)]
+
+        command(it, "snapshot", "pens-in", "public.pens", "--repair")
+        it.expect("SELECT id FROM pens", [(2,)])
+
+
+def a_repair_that_is_impossible_stops_the_source(it: Setting) -> None:
+    with Postgres() as source:
+        source.sql("CREATE TABLE notes (n int); ALTER TABLE notes REPLICA IDENTITY FULL; INSERT INTO notes VALUES (1)")
+        it.worker.put("notes-in", source.capture("pad"))
+        it.sink("notes", {"topics": "pad.public.notes", "table.name.format": "notes", "auto.create": True})
+        it.expect("SELECT n FROM notes", [(1,)])
+
+        source.sql("ALTER TABLE notes ALTER n TYPE bigint USING n * 100")
+        it.expect_failure("notes-in", "public.notes", "has no key", "repair.exclude.list")
+        source.sql("INSERT INTO notes VALUES (2)")
+        it.worker.put("notes-in", source.capture("pad") | {"repair.exclude.list": "public.notes"})
+        it.expect("SELECT n FROM notes ORDER BY n", [(1,), (2,)])
+        it.worker.wait_for_tasks("notes-in")
+        wait_for("the end of the warning", lambda: not warnings(it, "notes-in"))
+
+
+def a_removal_stops_a_sink_until_its_key_is_set(it: Setting) -> None:
+    """The sink skipped deletes and truncations, and its table kept their rows."""
+    keys = SCHEMALESS | {key: value for key, value in UPSERT.items() if key != "delete.enabled"}
+    truncation = {"op": "t", "source": {}, "ts_ms": 0}
+    it.write("cups", [({"id": 1}, {}), ({"id": 1}, None), (None, truncation), ({"id": 2}, {})])
+    it.sink("cups", keys | {"errors.tolerance": "all"})
+    it.expect_failure("cups", "offset 1 of cups-0 is a delete, and delete.enabled is not set")
+    it.sink("cups", keys | {"delete.enabled": True})
+    it.expect_failure("cups", "offset 2 of cups-0 is a truncation, and truncate.enabled is not set")
+    it.sink("cups", keys | {"delete.enabled": False})
+    it.expect("SELECT id FROM cups ORDER BY id", [(1,), (2,)])
 
 
 def a_repair_follows_changes_that_span_partitions(it: Setting) -> None:
@@ -115,8 +274,9 @@ def a_truncation_does_not_silently_empty_a_shared_table(it: Setting) -> None:
                    "CREATE SCHEMA us; CREATE TABLE us.fees (id int PRIMARY KEY); INSERT INTO us.fees VALUES (2)")
         it.worker.put("fees-in", source.capture("pay") | {"skipped.operations": "none"})
         wait_for("topic", lambda: it.read("pay.us.fees"), interval=1)
+        keys = REPLICA | {"topics": "pay.eu.fees", "exclusive.tables": "apart"}
         for name in "joint", "apart":
-            it.sink(name, REPLICA | {"topics": "pay.eu.fees", "table.name.format": name, "exclusive.tables": "apart"})
+            it.sink(name, keys | {"table.name.format": name})
             it.expect(f"SELECT id FROM {name}", [(1,)])
             it.sql(f"INSERT INTO {name} VALUES (3)")
         it.sink("joint-us", UPSERT | {"topics": "pay.us.fees", "table.name.format": "joint",
@@ -124,10 +284,11 @@ def a_truncation_does_not_silently_empty_a_shared_table(it: Setting) -> None:
         it.expect("SELECT count(*) FROM joint", [(3,)])
 
         command(it, "snapshot", "fees-in", "eu.fees", "--replace")
+        it.expect_failure("joint", "add joint to exclusive.tables")
+        it.sink("joint", keys | {"table.name.format": "joint", "repair.delete.enabled": False})
         source.sql("INSERT INTO eu.fees VALUES (4)")
         it.expect("SELECT id FROM apart ORDER BY id", [(1,), (4,)])
         it.expect("SELECT id FROM joint ORDER BY id", [(1,), (2,), (3,), (4,)])
-        expect_warning(it, "joint", "If not, add joint to exclusive.tables")
 
         source.sql("TRUNCATE eu.fees")
         for name in "joint", "apart":
@@ -138,8 +299,8 @@ def a_truncation_does_not_silently_empty_a_shared_table(it: Setting) -> None:
         wait_for("no other warning", lambda: not warnings(it, "apart") + warnings(it, "fees-in"))
 
 
-def a_replacement_names_the_table_that_its_user_may_not_create(it: Setting) -> None:
-    """The lack of the table of marks failed the task."""
+def a_repair_names_the_table_that_its_user_may_not_create(it: Setting) -> None:
+    """The user may not create the table of marks either, so the truncations are not applied."""
     with Postgres() as source:
         source.sql("CREATE TABLE bins (id int PRIMARY KEY); INSERT INTO bins VALUES (1)")
         it.worker.put("bins-in", source.capture("yard") | PARTITIONED)
@@ -158,39 +319,48 @@ def a_replacement_names_the_table_that_its_user_may_not_create(it: Setting) -> N
         command(it, "resume", "bins")
 
         command(it, "snapshot", "bins-in", "public.bins", "--replace")
-        expect_warning(it, "bins", "yard_marks")
-        [warning] = [warning for task in it.worker.status("bins")["tasks"] for warning in task["warnings"]]
-        it.sql(re.findall(r"`(CREATE .*)`, grant", warning["message"])[0])
-        it.sql(f"GRANT SELECT, INSERT, UPDATE ON yard_marks TO {user}")
-
-        command(it, "snapshot", "bins-in", "public.bins", "--replace")
+        [task] = it.expect_failure("bins", "yard_seen")["tasks"]
+        it.sql(re.findall(r"`(CREATE .*)`, and grant", task["trace"])[0])
+        it.sql(f"GRANT SELECT, INSERT, DELETE ON yard_seen TO {user}")
         it.expect("SELECT id FROM bins", [(1,)])
 
 
-def values_and_topics_without_a_repair_raise_warnings(it: Setting) -> None:
+def a_value_that_its_column_cannot_hold_is_an_error_of_its_record(it: Setting) -> None:
+    """The sink wrote null, or another value."""
+    columns = {"f": "float8", "m": "numeric(5, 2)", "d": "date", "t": "timestamp", "z": "timestamptz"}
+    extremes = [("f", "NaN"), ("f", "-Infinity"), ("m", "NaN"), ("d", "infinity"), ("d", "0044-03-15 BC"),
+                ("t", "20000-01-01"), ("t", "infinity"), ("z", "-infinity"), ("z", "0100-01-01 BC")]
     with Postgres() as source:
-        source.sql("CREATE TABLE extremes (id int PRIMARY KEY, f float8, d date, t timestamp, z timestamptz);"
-                   "INSERT INTO extremes VALUES (1, 'NaN', 'infinity', '20000-01-01', '-infinity'),"
-                   "(2, '-Infinity', '0044-03-15 BC', 'infinity', '0100-01-01 BC')")
-        compacted = PARTITIONED | {"topic.creation.default.cleanup.policy": "compact"}
-        it.worker.put("extremes-in", source.capture("far") | compacted)
-        wait_for("topic", lambda: it.read("far.public.extremes"), interval=1)
-        it.sink("extremes", REPLICA | {"topics": "far.public.extremes"})
-        it.expect("SELECT count(*), count(f) + count(d) + count(t) + count(z) FROM extremes", [(2, it.either(8, 0))])
+        source.sql(f"CREATE TABLE extremes (id int PRIMARY KEY, {', '.join(map(' '.join, columns.items()))})")
+        for number, (column, value) in enumerate([*extremes, ("f", "1")]):
+            source.sql(f"INSERT INTO extremes (id, {column}) VALUES ({number}, '{value}')")
+        it.worker.put("extremes-in", source.capture("far"))
+        keys = REPLICA | {"topics": "far.public.extremes"}
+        it.sink("extremes", keys)
         if not it.is_postgres:
-            stop(it, "extremes")
-            command(it, "resume", "extremes")
-            wait_for("lasting warnings", lambda: warnings(it, "extremes") == ["other"] * 4)
+            it.expect_failure("extremes", "offset 0 of far.public.extremes-0")
+            it.sink("extremes", keys | {"errors.tolerance": "all"})
+        it.expect("SELECT count(*), max(id) FROM extremes", [(it.either(10, 1), 9)])
 
-        command(it, "snapshot", "extremes-in", "public.extremes", "--replace")
-        expect_warning(it, "extremes-in", "a compacted topic takes no truncation")
+    it.sql(f"CREATE TABLE limits (id int PRIMARY KEY, s text, j {it.either('jsonb', 'json')}, t time, d date)")
+    values = it.either([{"s": "a\0"}, {"j": {"a": "\0"}}, {"t": "37:30:00"}, {"t": "-00:00:01"}, {"d": "0000-01-01"}],
+                       [{"t": "839:00:00"}, {"d": "10000-01-01"}])
+    it.write("limits", [({"id": number}, value) for number, value in enumerate([*values, {"s": "last"}])])
+    it.sink("limits", UPSERT | SCHEMALESS | {"errors.tolerance": "all"})
+    it.expect("SELECT s FROM limits", [("last",)])
 
 
 CHECKS = [
-    a_repair_after_a_lost_slot_reaches_each_sink_or_warns,
+    a_repair_follows_truncations_and_migrations_by_itself,
+    a_repair_never_lacks_a_row_despite_writes_and_kills,
+    a_repair_after_a_lost_slot_reaches_each_sink,
+    a_repair_stops_a_sink_that_cannot_account_for_a_row,
+    a_repair_whose_records_are_gone_deletes_nothing,
+    a_repair_that_is_impossible_stops_the_source,
+    a_removal_stops_a_sink_until_its_key_is_set,
     a_repair_follows_changes_that_span_partitions,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_truncation_does_not_silently_empty_a_shared_table,
-    a_replacement_names_the_table_that_its_user_may_not_create,
-    values_and_topics_without_a_repair_raise_warnings,
+    a_repair_names_the_table_that_its_user_may_not_create,
+    a_value_that_its_column_cannot_hold_is_an_error_of_its_record,
 ]

@@ -29,20 +29,20 @@ class Migrations:
             self.random.choice(choices)()
 
     def backfill(self) -> None:
-        """Adds a column with a default, which PostgreSQL does not log, and follows the advice of the warning."""
+        """Adds a column with a default, which PostgreSQL does not log, so that the connector repairs the table."""
+        earlier = self._offset("repair_of")
         with self.orders.schema_lock:
             if len(self.columns) == ADDED_COLUMNS_MAX:
                 self._drop()
             self._add("int DEFAULT 7")
 
-        wait_for("the warning snapshot_needed", self._is_snapshot_needed, 120, interval=2)
-        deployment = self.orders.deployment
-        deployment.cli_as("shop", f"connect snapshot {CAPTURE} public.orders")
-        wait_for("the end of the warning", lambda: not self._is_snapshot_needed(), 120, interval=2)
+        wait_for("the repair", lambda: self._offset("repair_of") != earlier, 120, interval=2)
+        wait_for("the end of the repair", lambda: not self._offset("snapshots_of")["remaining_tables"], 120, interval=2)
 
-    def _is_snapshot_needed(self) -> bool:
-        status = self.orders.deployment.workers[0].call("shop", "GET", f"/connectors/{CAPTURE}/status")
-        return "snapshot_needed" in str(status)
+    def _offset(self, field: str) -> dict | None:
+        """The offset of the source partition that has this field."""
+        offsets = self.orders.deployment.workers[0].call("shop", "GET", f"/connectors/{CAPTURE}/offsets")["offsets"]
+        return next((entry["offset"] for entry in offsets if field in entry["partition"]), None)
 
     def _add(self, definition: str = "int") -> None:
         self.columns.append(next(self.names))

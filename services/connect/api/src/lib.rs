@@ -17,6 +17,7 @@ mod permit;
 mod plugin;
 mod record;
 mod redaction;
+pub mod repair;
 mod sink;
 mod source;
 mod warning;

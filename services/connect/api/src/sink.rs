@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::TopicPartition;
 
+use crate::repair::{Progress, Repair, Rewritten};
 use crate::{Error, Origin, Pending, Record, Result};
 
 /// For each partition, the offset of the next record to process.
@@ -69,6 +70,17 @@ pub trait Sink {
     /// about once a second, if need be with an empty batch, and may reject those records too.
     fn backlogs(&self) -> Vec<Backlog> {
         Vec::new()
+    }
+
+    /// Whether its target is a copy that has to lose the rows which a [repair](crate::repair) does not write again.
+    fn follows_repairs(&self) -> bool {
+        false
+    }
+
+    /// Works for about a second on a repair of a topic whose partition 0 it has. Each run of the task gets the topic's
+    /// last repair, also if an earlier run has applied it.
+    fn repair<'a>(&'a mut self, _repair: &'a Repair, _rows: &'a mut dyn Rewritten) -> Pending<'a, Result<Progress>> {
+        Box::pin(async { Ok(Progress::Done) })
     }
 
     /// Gives up partitions, after a [`Flush::All`], and discards whatever it still has of them.

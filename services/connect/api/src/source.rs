@@ -5,7 +5,7 @@ use std::fmt;
 
 use highwater_client_machine::{OutgoingRecord, TopicPartition};
 
-use crate::{Error, Object, Pending, Record, Result};
+use crate::{Error, Object, Pending, Record, Result, repair};
 
 /// A task that reads from another system. It never produces: the worker commits each batch's records and offsets in one
 /// transaction, which may hold several batches.
@@ -16,6 +16,11 @@ pub trait Source {
     /// Returns the next records, at most a few thousand or a few megabytes. If there are none, it waits for them, and
     /// returns an empty batch after about a second.
     fn poll(&mut self) -> Pending<'_, Result<SourceBatch>>;
+
+    /// The [repairs](repair) that begin or end in the last batch, in order.
+    fn take_repair_steps(&mut self) -> Vec<repair::Step> {
+        Vec::new()
+    }
 
     /// Reports that `errors.tolerance` has skipped this many records of the last batch. Returns further offsets for it.
     fn handle_skipped(&mut self, _count: u64) -> Vec<SourceOffset> {

@@ -26,7 +26,10 @@ pub(crate) struct Args {
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "action")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     condition: Option<String>,
-    /// Empty the tables' copies first, so that they lose the rows that the tables no longer have.
+    /// Afterwards, have the sinks delete the rows that the tables no longer have.
+    #[arg(long, conflicts_with_all = ["action", "condition"])]
+    repair: bool,
+    /// Like --repair, and send truncations first, which empty the copies until the rows have arrived.
     #[arg(long, conflicts_with_all = ["action", "condition"])]
     replace: bool,
     /// Cancel the snapshots of these tables, or of all.
@@ -48,6 +51,9 @@ pub(super) fn run(options: &Options, args: &Args) -> Result<(), Failure> {
     let mut signal = json!({ "type": kind, "data": { "data-collections": args.tables } });
     if let Some(condition) = &args.condition {
         signal["data"]["additional-condition"] = json!(condition);
+    }
+    if args.repair {
+        signal["data"]["repair"] = json!(true);
     }
     if args.replace {
         signal["data"]["replace"] = json!(true);

@@ -1,5 +1,6 @@
 //! Confluent's `Filter`, which selects records by their content. Source: its public documentation.
 
+use highwater_connect_api::repair;
 use highwater_connect_api::{
     Data, Description, Error, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform, WarningKind, Warnings,
 };
@@ -89,7 +90,7 @@ impl Transform for PathFilter {
             })?,
         };
 
-        if !is_kept && is_truncation(&record) {
+        if !is_kept && is_truncation(&record) && !repair::is_announced(&record) {
             self.warn_of_dropped_truncation(&record.topic);
         }
         Ok(is_kept.then_some(record))

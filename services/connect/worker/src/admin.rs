@@ -7,12 +7,12 @@ use std::time::Duration;
 use highwater_base::ids::{LeaderEpoch, PartitionIndex, TopicId};
 use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_client_machine::admin::coordinators::{self, FindError};
-use highwater_client_machine::admin::{self, group_offsets, groups, topics};
+use highwater_client_machine::admin::{self, group_offsets, groups, offsets, topics};
 use highwater_client_machine::{Target, TopicPartition};
 use highwater_client_session::Retry;
 use highwater_connect_api::{Error, ErrorKind, LeaderEpochs, Result, SinkOffsets, restore};
 use highwater_wire::metadata::{MetadataResponse, MetadataResponseTopic};
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::{ErrorCode, Isolation, Uuid};
 
 use crate::session::Session;
 use crate::waiting::Backoff;
@@ -100,6 +100,23 @@ impl Admin {
             Ok(epochs)
         };
         self.retry(attempt).await
+    }
+
+    /// The offset of each partition at [`offsets::EARLIEST`] or [`offsets::LATEST`]. Open transactions count.
+    pub async fn list_offsets(&self, topic: &str, layout: Layout, timestamp: i64) -> Result<SinkOffsets> {
+        let mut listed = SinkOffsets::new();
+        for index in (0..).take(layout.partitions) {
+            let partition = TopicPartition::new(topic, PartitionIndex(index));
+            let attempt = async || {
+                let request = offsets::list([(topic, vec![offsets::at(index, timestamp)])], Isolation::ReadUncommitted);
+                let response = self.session.call(Target::Leader(partition.clone()), request).await?;
+                let (_, row) = offsets::rows(&response).next().ok_or_else(|| Error::unavailable("it is not listed"))?;
+                check(row.error_code, None).map(|()| row.offset)
+            };
+            let offset = self.retry(attempt).await.map_err(|error| error.about(&partition))?;
+            listed.insert(partition, offset);
+        }
+        Ok(listed)
     }
 
     /// Where the first restore after the epoch `earlier` has ended a partition's log.

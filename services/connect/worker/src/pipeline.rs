@@ -30,8 +30,8 @@ const DEFAULT_HEADER_CONVERTER: &str = "org.apache.kafka.connect.storage.SimpleH
 const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 /// Headers with this prefix carry text from a source to a sink, which no header converter may change.
 const VERBATIM_PREFIX: &str = "__highwater.";
-/// The header of the truncations of `highwater connect snapshot --replace`.
-const REPLACEMENT_HEADER: &str = "__highwater.replace";
+/// How the classes end that choose a topic by its name alone.
+const ROUTERS: [&str; 2] = [".RegexRouter", ".ByLogicalTableRouter"];
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(300);
 
 /// One task's transforms, converters and error policy.
@@ -101,26 +101,32 @@ impl Pipeline {
         }
     }
 
-    /// Applies the transforms. `None` means that one has dropped the record.
-    pub fn transform(&mut self, record: Record) -> Result<Option<Record>, Fault> {
-        if !record.headers.iter().any(|header| header.key == REPLACEMENT_HEADER) {
-            return self.apply_steps(record);
+    /// The topic that the routers give the records of `topic`, as far as that does not depend on their content.
+    pub fn route(&mut self, topic: Arc<str>) -> Result<Arc<str>, Error> {
+        let mut probe = Record::new(topic, Data::NULL, Data::schemaless(Value::Boolean(true)));
+        for Step { transform, condition } in self.steps.iter_mut().filter(|step| step.is_router()) {
+            if let Some((predicate, wanted)) = condition
+                && predicate.plugin.test(&probe)? != *wanted
+            {
+                continue;
+            }
+            probe = transform.plugin.apply(probe.clone())?.unwrap_or(probe);
         }
-
-        // The source takes its copies for repaired, and only this task knows that one is not.
-        let topic = Arc::clone(&record.topic);
-        let transformed = self.apply_steps(record)?;
-        if transformed.is_none() {
-            let message = format_args!(
-                "A transform has dropped the truncation with which the rows of {topic} are replaced, so copies may \
-                 keep extra rows. Empty them, take a snapshot without --replace, and acknowledge this warning."
-            );
-            self.warnings.raise_lasting(WarningKind::Other, &format!("replacement of {topic}"), message);
-        }
-        Ok(transformed)
+        Ok(probe.topic)
     }
 
-    fn apply_steps(&mut self, mut record: Record) -> Result<Option<Record>, Fault> {
+    /// Whether a transform renames topics, and so may merge them.
+    pub fn has_router(&self) -> bool {
+        self.steps.iter().any(Step::is_router)
+    }
+
+    /// Whether a transform may drop records that have rows.
+    pub fn has_filter(&self) -> bool {
+        self.steps.iter().any(|step| step.transform.class.contains(".Filter"))
+    }
+
+    /// Applies the transforms. `None` means that one has dropped the record.
+    pub fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Fault> {
         for Step { transform, condition } in &mut self.steps {
             let class = transform.class;
             let fault = |error| Fault { stage: "TRANSFORMATION", class, error };
@@ -211,6 +217,12 @@ impl Pipeline {
             headers: headers.collect::<Result<_, _>>().map_err(header_fault)?,
             origin: Some(origin.clone()),
         })
+    }
+}
+
+impl Step {
+    fn is_router(&self) -> bool {
+        ROUTERS.iter().any(|end| self.transform.class.ends_with(end))
     }
 }
 

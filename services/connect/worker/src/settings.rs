@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_connect_api::{Access, Properties, SourceOffsets};
+use highwater_connect_api::{Access, Properties, SourceOffsets, repair};
 
 use crate::Scope;
 
@@ -120,8 +120,8 @@ impl Settings {
     }
 
     /// The names of the workers' own topics, which no connector may read by a pattern or write.
-    pub fn storage_topics(&self) -> [&str; 3] {
-        [&self.config_topic.name, &self.offset_topic.name, &self.status_topic.name]
+    pub fn storage_topics(&self) -> [&str; 4] {
+        [&self.config_topic.name, &self.offset_topic.name, &self.status_topic.name, repair::TOPIC]
     }
 
     /// What a configuration in this scope may name.

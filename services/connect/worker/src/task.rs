@@ -1,7 +1,10 @@
 //! A task on its own thread.
 
 mod dead_letters;
+mod notice;
+mod repairs;
 mod rewind;
+mod rewritten;
 mod sink;
 mod source;
 mod subscription;

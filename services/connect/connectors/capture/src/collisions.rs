@@ -9,6 +9,11 @@ use crate::Common;
 /// Starts the subjects of the warnings about a topic with several tables.
 const SHARED_TOPIC: &str = "shared topic: ";
 
+/// Whether [`Common::report_shared_topics`] has found several tables for a topic.
+pub(crate) fn is_shared(topic: &str, warnings: &Warnings) -> bool {
+    warnings.active().iter().any(|warning| warning.subject.strip_prefix(SHARED_TOPIC) == Some(topic))
+}
+
 impl Common {
     /// Updates the warnings about topics with several tables. `tables` has the namespace and name of each captured one.
     pub fn report_shared_topics<'a>(&self, tables: impl Iterator<Item = (&'a str, &'a str)>, warnings: &Warnings) {

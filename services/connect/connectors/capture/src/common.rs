@@ -38,6 +38,7 @@ impl Common {
     /// Checks the common keys. `namespace` starts the names of the connector's lists of namespaces.
     pub fn new(config: &Config, namespace: &str) -> Result<Self, Problem> {
         check(config)?;
+        crate::incremental::Policy::new(config)?;
 
         let prefix = config.string("topic.prefix");
         let given = |key| config.optional(key).filter(|value| !value.is_empty()).map(str::to_owned);
@@ -133,8 +134,13 @@ impl Common {
 
     /// Joins the parts, and replaces the characters that a topic's name cannot have.
     pub fn topic(&self, parts: &[&str]) -> String {
-        parts.join(self.config.string("topic.delimiter")).replace(|character| !is_topic_character(character), "_")
+        topic(&self.config, parts)
     }
+}
+
+/// [`Common::topic`].
+pub(crate) fn topic(config: &Config, parts: &[&str]) -> String {
+    parts.join(config.string("topic.delimiter")).replace(|character| !is_topic_character(character), "_")
 }
 
 fn is_topic_character(character: char) -> bool {

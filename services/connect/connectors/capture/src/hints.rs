@@ -1,7 +1,7 @@
 //! Headers with what Debezium's envelope cannot express. The SQL sink uses them. All names are those of fields.
 
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Data, Header, Object};
+use highwater_connect_api::{Data, Header, Object, repair};
 use serde_json::json;
 
 /// The content of `__highwater.columns`, which identifies a table's columns across migrations.
@@ -42,6 +42,11 @@ pub fn value_headers(unchanged: &[&str], exact: Object) -> Vec<Header> {
 /// The header of the truncations with which a replacement begins, one in each of a topic's partitions.
 pub fn replacement_header(id: i64, partitions: i32) -> Header {
     header("replace", &json!({"id": id.to_string(), "partitions": partitions}))
+}
+
+/// The header of a truncation that a repair's notice follows.
+pub fn announced_header() -> Header {
+    Header { key: repair::ANNOUNCED_HEADER.to_owned(), data: Data::schemaless(Value::String("true".to_owned())) }
 }
 
 /// The header of an update during a replacement. If a copy lacks the row, a later record has all of it.

@@ -8,12 +8,15 @@
 //! * No row is sent after a change that is newer than it. No change is dropped.
 //! * Signals and progress are in an offset of their own, which is committed with the records. A held chunk is not, and
 //!   is read again after a restart.
-//! * An invalid signal or an unreadable table raises a warning, and never stops the stream.
+//! * An invalid signal or an unreadable table raises a warning. Only a repair that is needed can stop the stream.
 //!
 //! Source: Andreakis and Papapanagiotou, "DBLog: A Watermark Based Change-Data-Capture Framework".
 //! Deliberately absent: watermarks that are written to a table, and blocking snapshots.
 
 pub mod condition;
+mod pace;
+mod policy;
+mod repair;
 mod replacement;
 mod signal;
 mod state;
@@ -23,11 +26,17 @@ mod topic;
 
 use std::collections::BTreeSet;
 
+use highwater_connect_api::repair::Step;
 use highwater_connect_api::{
     Context, Error, Object, Record, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, with_prefix,
 };
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
+use self::pace::Pace;
+pub(crate) use self::policy::Policy;
+use self::repair::Failure;
+pub use self::repair::Repair;
 pub use self::replacement::Replacement;
 use self::signal::Signal;
 use self::state::State;
@@ -37,7 +46,7 @@ use crate::{Batch, Common};
 
 /// What to do if a part of the source's log is lost, and the tables are not known.
 pub const LOST_LOG_REMEDY: &str = "Copies keep the rows that were deleted meanwhile. Run `highwater connect snapshot \
-    CONNECTOR '.*' --replace`, and acknowledge this warning.";
+    CONNECTOR '.*' --repair`, and acknowledge this warning.";
 
 /// The rows of a table's first chunk. Chunks grow from there, since the size of the rows is unknown.
 const CHUNK_ROWS_FIRST: usize = 256;
@@ -57,6 +66,12 @@ pub struct Incremental<W> {
     context: Context,
     /// Whether the configuration lets a replacement's truncations through.
     can_replace: bool,
+    policy: Policy,
+    pace: Pace,
+    /// The repairs that begin or end in the current batch.
+    steps: Vec<Step>,
+    /// Why the first request, which is a needed repair, cannot be read.
+    failure: Option<Failure>,
     chunk_rows: usize,
     chunk_rows_max: usize,
 }
@@ -79,6 +94,9 @@ pub struct Request {
     /// Present if the table's copies are to be emptied first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replacement: Option<Replacement>,
+    /// Present if the table's copies are to lose the rows that are not sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair: Option<Repair>,
     /// The most rows of the next chunk.
     #[serde(skip)]
     pub rows_max: usize,
@@ -136,10 +154,15 @@ impl<W> Incremental<W> {
             topic,
             context: context.clone(),
             can_replace: replacement::is_possible(common),
+            policy: Policy::new(&common.config)?,
+            pace: Pace::default(),
+            steps: Vec::new(),
+            failure: None,
             chunk_rows: CHUNK_ROWS_FIRST,
             chunk_rows_max: CHUNK_ROWS_MAX.min(common.config.integer("incremental.snapshot.chunk.size")),
         };
         incremental.report();
+        incremental.report_earlier_repairs();
         Ok(incremental)
     }
 
@@ -157,34 +180,44 @@ impl<W> Incremental<W> {
         }
     }
 
-    /// Whether signals wait for [`Self::resolve`].
+    /// Whether signals or repairs wait for [`Self::resolve`].
     pub fn needs_tables(&self) -> bool {
-        self.state.has_pending()
+        self.state.has_pending() || self.state.needs_due_tables() || matches!(self.failure, Some(Failure::Unchecked(_)))
     }
 
     /// Applies the waiting signals. `tables` are the qualified names of all tables whose changes are captured.
     pub fn resolve(&mut self, tables: &[String]) {
         self.discard();
-        self.state.clear_signal_problem(&self.reported);
+        self.check_failure(tables);
+        if self.state.has_pending() {
+            self.state.clear_signal_problem(&self.reported);
+        }
         self.state.resolve(tables);
     }
 
     /// The chunk to read now, if any.
     pub fn next_chunk(&self) -> Option<Request> {
         let request = self.state.queue.front().filter(|_| self.held.is_none() && !self.state.is_paused)?;
+        if self.failure.is_some() || (request.is_needed() && self.pace.is_resting(Instant::now())) {
+            return None;
+        }
         Some(Request { rows_max: self.chunk_rows.min(self.chunk_rows_max), ..request.clone() })
     }
 
     /// Keeps the rows of [`Self::next_chunk`] until the stream has reached `watermark`.
     pub fn hold(&mut self, chunk: Chunk, watermark: W) {
         self.chunk_rows = if chunk.is_full() { chunk.rows.len() } else { CHUNK_ROWS_MAX.min(2 * self.chunk_rows) };
+        self.maybe_begin_repair();
         let current = chunk.rows.iter().map(|(id, _)| id.clone()).collect();
         self.held = Some(Held { chunk, watermark, current });
     }
 
     /// Gives up the table of [`Self::next_chunk`]. A warning remains until it is requested again or stopped.
+    /// A needed repair fails the task instead, unless its table is gone.
     pub fn abandon(&mut self, error: &Error) {
-        if let Some(request) = self.end_table() {
+        if self.state.queue.front().is_some_and(Request::is_needed) {
+            self.failure = Some(Failure::Unchecked(error.clone()));
+        } else if let Some(request) = self.end_table() {
             self.state.note_failure(request.table, error);
         }
     }
@@ -229,9 +262,11 @@ impl<W> Incremental<W> {
     pub fn release(&mut self, batch: &mut Batch) -> Result<Option<String>> {
         let Some(Held { chunk, current, .. }) = self.held.take() else { return Ok(None) };
         let request = self.state.queue.front_mut().expect("a held chunk belongs to the first request");
+        self.pace.note_chunk(Instant::now());
 
-        if request.replacement == Some(Replacement::Due) {
-            assert!(!chunk.truncations.is_empty(), "a replacement cannot begin without its truncations");
+        if chunk.truncations.is_empty() {
+            request.replacement.take_if(|replacement| *replacement == Replacement::Due);
+        } else {
             request.replacement = Some(Replacement::Refilling);
             let table = request.table.clone();
             self.warn_of_emptied_copies(&table);
@@ -256,8 +291,11 @@ impl<W> Incremental<W> {
         if chunk.next.is_none() {
             let Some(ended) = self.end_table().filter(|ended| ended.condition.is_none()) else { return Ok(None) };
             // If this batch is not committed, the next task reads the chunk again.
-            if ended.replacement.is_some() {
+            if ended.repair.is_some() || ended.replacement.is_some() {
                 self.note_repaired(&ended.table);
+            }
+            if ended.repair.is_some() {
+                self.end_repair(&ended.table, batch.records.len());
             }
             return Ok(Some(ended.table));
         }
@@ -285,6 +323,8 @@ impl<W> Incremental<W> {
     }
 
     fn report(&self) {
+        self.context.warnings.retain(WarningKind::SnapshotNeeded, |table| self.awaits_repair(table));
+
         let problems = &self.state.problems;
         let still_holds =
             |subject: &str| subject.strip_prefix(SUBJECT_PREFIX).is_none_or(|own| problems.contains_key(own));
@@ -293,6 +333,12 @@ impl<W> Incremental<W> {
         for (subject, message) in problems {
             self.context.warnings.raise(WarningKind::Other, &format!("{SUBJECT_PREFIX}{subject}"), message);
         }
+    }
+}
+
+impl Request {
+    fn is_needed(&self) -> bool {
+        self.repair == Some(Repair::Needed)
     }
 }
 
@@ -309,24 +355,19 @@ impl Chunk {
     }
 }
 
-/// Returns whether a partition is that of the incremental snapshots, and fails if its offset is then invalid.
+/// Returns whether a partition is that of the incremental snapshots or of a repair, and fails if its offset is then invalid.
 pub fn check_offset(common: &Common, partition: &SourcePartition, offset: &Object) -> Result<bool> {
     if *partition != partition_of(common) {
-        return Ok(false);
+        return Ok(highwater_connect_api::repair::owns(partition));
     }
     State::parse(offset).map(|_| true)
-}
-
-/// The sentence that says how to read a table's existing rows.
-pub fn remedy(connector: &str, table: &str) -> String {
-    format!("Run `{}`.", command(connector, table))
 }
 
 /// Warns that the stream's position is being deleted. The next task cannot tell that from a first start.
 pub fn warn_of_reset(context: &Context) {
     let message = format!(
         "The offsets were reset, and a new snapshot does not remove the rows that were deleted meanwhile. Unless the \
-         topics and their copies start empty, run `{} --replace` once the connector runs. Then acknowledge this \
+         topics and their copies start empty, run `{} --repair` once the connector runs. Then acknowledge this \
          warning.",
         command(&context.connector, ".*")
     );

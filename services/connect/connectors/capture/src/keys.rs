@@ -68,6 +68,11 @@ pub const COMMON: &[Key] = &[
         "The rows that an incremental snapshot reads at once, up to 16,384.",
     )
     .default("8192"),
+    Key::new(
+        "repair.exclude.list",
+        KeyType::List,
+        "Patterns for the tables that are not repaired automatically, so that their copies may differ.",
+    ),
     Key::ignored("read.only", "An incremental snapshot writes to no table.")
         .aliases(&["incremental.snapshot.watermarking.strategy"]),
     Key::ignored("incremental.snapshot.allow.schema.changes", "Each chunk is read with the current columns."),

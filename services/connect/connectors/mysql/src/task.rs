@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_connect_api::{
-    Context, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourceOffsets, WarningKind,
+    Context, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourceOffsets, WarningKind, repair,
 };
 use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
@@ -80,6 +80,7 @@ impl Capture {
         let mut batch = Batch::new(Instant::now() + POLL_WAIT);
         batch.records = std::mem::take(&mut self.first_records);
         self.handle_signals().await?;
+        self.shared.incremental.advance()?;
         let has_more = if self.offset.snapshot.is_some() {
             self.read_snapshot(&mut batch).await?
         } else {
@@ -237,5 +238,9 @@ impl Capture {
 impl Source for Capture {
     fn poll(&mut self) -> Pending<'_, Result<SourceBatch>> {
         Box::pin(self.next_batch())
+    }
+
+    fn take_repair_steps(&mut self) -> Vec<repair::Step> {
+        self.shared.incremental.take_repair_steps()
     }
 }

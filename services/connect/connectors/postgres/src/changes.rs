@@ -268,13 +268,10 @@ impl<'w> Writer<'w> {
         }
 
         self.shared.streamed.retain(|id| id != table.id);
-        let obstacle = if is_skipped {
-            Some("it was truncated while skipped.operations has t")
-        } else {
-            self.push(table, "t", Data::NULL, [Value::Null, Value::Null]);
-            self.shared.settings.common.diverts_truncations().then_some("a transform drops or reroutes its truncation")
-        };
-        self.shared.history.note_emptied(table.name(), obstacle);
+        let header = self.shared.incremental.note_truncation(&table.name(), self.out.len());
+        if !is_skipped {
+            self.push(table, "t", Data::NULL, [Value::Null, Value::Null]).headers.extend(header);
+        }
         Ok(())
     }
 

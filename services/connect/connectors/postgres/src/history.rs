@@ -322,8 +322,8 @@ impl History {
         self.entries.values().filter(is_due).map(|entry| &entry.shape)
     }
 
-    /// Raises and ends the lasting warnings. It must precede [`Self::take_offsets`].
-    pub fn report<W>(&mut self, incremental: &mut Incremental<W>, warnings: &Warnings) {
+    /// Queues repairs, except for [unread](Self::unread) tables. It must precede [`Self::take_offsets`].
+    pub fn report<W>(&mut self, repeats: bool, incremental: &mut Incremental<W>, warnings: &Warnings) {
         for (name, reason) in std::mem::take(&mut self.extra_rows) {
             match reason {
                 Some(reason) => incremental.note_extra_rows(&name, reason),
@@ -339,7 +339,7 @@ impl History {
             let Some(gap) = &mut entry.gap else { continue };
             let name = entry.shape.qualified_name();
             closed.remove(&name);
-            if !gap.is_reported {
+            if !gap.is_reported && !gap.is_initial && !repeats {
                 let problem = format!("Table {name} needs a new snapshot, since {}.", gap.reason);
                 incremental.note_missing_rows(&name, &problem);
                 gap.is_reported = true;

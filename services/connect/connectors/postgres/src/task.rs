@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
-    WarningKind,
+    WarningKind, repair,
 };
 use highwater_connect_capture::incremental::{Incremental, LOST_LOG_REMEDY};
 use highwater_connect_capture::{Batch, Heartbeats, Namesakes, StreamedRows, now_ns};
@@ -193,6 +193,7 @@ impl Capture {
 
     async fn next_batch(&mut self) -> Result<SourceBatch> {
         self.shared.apply_signals().await?;
+        self.shared.incremental.advance()?;
         self.maybe_read_chunk().await;
 
         let now = Instant::now();
@@ -210,7 +211,8 @@ impl Capture {
         let is_due = self.maybe_update_status(now).await?;
 
         self.maybe_survey(now).await;
-        self.shared.history.report(&mut self.shared.incremental, &self.shared.context.warnings);
+        let repeats = self.shared.settings.snapshot_mode == SnapshotMode::WhenNeeded;
+        self.shared.history.report(repeats, &mut self.shared.incremental, &self.shared.context.warnings);
         let mut offsets = self.shared.history.take_offsets();
         if !offsets.is_empty() {
             self.has_gaps_to_check = true;
@@ -333,6 +335,10 @@ impl Capture {
 impl Source for Capture {
     fn poll(&mut self) -> Pending<'_, Result<SourceBatch>> {
         Box::pin(self.next_batch())
+    }
+
+    fn take_repair_steps(&mut self) -> Vec<repair::Step> {
+        self.shared.incremental.take_repair_steps()
     }
 
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {

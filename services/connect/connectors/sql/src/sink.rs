@@ -4,6 +4,7 @@
 //! neighbours a script of statements. One transaction holds the scripts of a batch and its offsets.
 
 mod change;
+mod claims;
 mod column_type;
 mod constraints;
 mod datum;
@@ -19,8 +20,9 @@ mod outdated;
 mod queue;
 mod replacement;
 mod script;
+mod seen;
 mod settings;
-mod substitute;
+mod sweep;
 mod tables;
 mod task;
 #[cfg(test)]

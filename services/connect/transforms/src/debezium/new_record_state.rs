@@ -8,7 +8,7 @@ use std::sync::Arc;
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{
     Config, Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Transform,
-    WarningKind, Warnings,
+    WarningKind, Warnings, repair,
 };
 
 use super::{envelope, is_blank, string};
@@ -181,6 +181,7 @@ impl Transform for NewRecordState {
             return Ok(self.tombstone(record));
         }
         let Some(layout) = envelope(record.value.schema.as_ref()) else { return Ok(Some(record)) };
+        let is_announced = repair::is_announced(&record);
         let settings = &self.settings;
         let plan = self.plans.get(layout.schema, || Plan::new(layout, settings))?;
         let mut event = layout.row(&mut record.value.value)?;
@@ -195,7 +196,9 @@ impl Transform for NewRecordState {
         let image = if is_delete { &plan.before } else { &plan.after };
         let mut value = event.take(image.position, Nulls::Null);
         if value == Value::Null {
-            report_dropped(&self.warnings, &record.topic, &event, settings.deletes);
+            if !is_announced {
+                report_dropped(&self.warnings, &record.topic, &event, settings.deletes);
+            }
             return Ok(None);
         }
         if is_delete && settings.deletes == Deletes::Nothing {

@@ -22,6 +22,7 @@ use highwater_connect_api::{
 use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
+use super::repairs::Repairs;
 use super::rewind::StoredPosition;
 use super::subscription::ReadableTopics;
 use super::{Request, Run, wrong_direction};
@@ -45,6 +46,7 @@ struct Reader<'a> {
     sink: Box<dyn Sink>,
     pipeline: Pipeline,
     dead_letters: DeadLetters<'a>,
+    repairs: Repairs,
     partitions: BTreeMap<TopicPartition, Partition>,
     batch: SinkBatch,
     /// The consumed records that `batch` covers, including those that were dropped.
@@ -124,6 +126,7 @@ async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Res
         sink,
         pipeline: Pipeline::new(recipe)?,
         dead_letters,
+        repairs: Repairs::default(),
         partitions: BTreeMap::new(),
         batch: SinkBatch::default(),
         consumed: 0,
@@ -144,6 +147,7 @@ impl Reader<'_> {
                 () = host.sleep_until(flush_at) => {
                     self.put().await?;
                     self.flush(Flush::Due).await?;
+                    self.repairs.advance(self.run, &self.admin(), &mut self.pipeline, &mut *self.sink).await?;
                     flush_at = host.now().mono + FLUSH_INTERVAL;
                 }
                 event = self.session.next() => self.handle_event(event).await?,
@@ -159,6 +163,7 @@ impl Reader<'_> {
             Event::Revoking { partitions } => {
                 self.flush(Flush::All).await?;
                 self.sink.close(&partitions);
+                self.repairs.close(&partitions);
                 for partition in &partitions {
                     self.partitions.remove(partition);
                 }
@@ -188,6 +193,10 @@ impl Reader<'_> {
         self.rewind(&mut stored, &committed, &epochs).await?;
         if self.run.host.is_planted(Bug::TargetOffsetsIgnored) {
             stored.clear();
+        }
+
+        if self.sink.follows_repairs() {
+            self.repairs.open(&partitions);
         }
 
         let reset = self.run.recipe.offset_reset()?.unwrap_or(Position::Earliest);
@@ -398,7 +407,9 @@ impl Reader<'_> {
     /// Moves past transaction markers and aborted records, so that the group's lag reaches zero.
     fn note_end(&mut self, partition: &TopicPartition, end: i64) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
-        if state.position.is_some_and(|position| position < end) {
+        // A repair waits for the offsets of all partitions, also of those from which the sink never gets a record.
+        let is_unreported = state.end.is_none() && end > 0 && self.sink.follows_repairs();
+        if is_unreported || state.position.is_some_and(|position| position < end) {
             self.batch.ends.insert(partition.clone(), end);
         }
         state.position = Some(end);

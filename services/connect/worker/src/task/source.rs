@@ -12,12 +12,14 @@ use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
+use highwater_connect_api::repair::{self, Provenance, Step};
 use highwater_connect_api::{
-    AclOperation, Committed, Error, Need, Object, Pending, Record, Result, Source, SourceBatch, SourceOffset,
-    SourcePartition, Task, WarningKind, restore, tolerates_errors,
+    AclOperation, Committed, Error, ErrorKind, Need, Object, Pending, Record, Result, Source, SourceBatch,
+    SourceOffset, SourcePartition, Task, WarningKind, restore, tolerates_errors,
 };
 use tokio::sync::oneshot;
 
+use super::notice::{self, Begin, Notice};
 use super::{REPORTED_TOPICS_MAX, Request, Run, TopicRules, wrong_direction};
 use crate::Bug;
 use crate::admin::Admin;
@@ -161,10 +163,14 @@ impl Boundary {
 impl Writer<'_> {
     async fn copy(&mut self, source: &mut dyn Source) -> Result<()> {
         while let Some(batch) = self.run.unless_stopped(source.poll()).await {
+            // Every restart fails again, perhaps for a reason that only the earlier batches' offsets hold.
+            if batch.as_ref().is_err_and(|error| error.kind == ErrorKind::Config) && self.is_at_boundary() {
+                self.commit(source).await?;
+            }
             let batch = batch?;
             let has_more = batch.has_more;
             self.skip_unreadable(source, &batch.unreadable).await?;
-            self.write(batch).await?;
+            self.write(batch, source.take_repair_steps()).await?;
             self.maybe_report_skipped(source);
             if !self.is_commit_due(has_more) {
                 continue;
@@ -216,18 +222,32 @@ impl Writer<'_> {
             }
     }
 
-    async fn write(&mut self, batch: SourceBatch) -> Result<()> {
+    async fn write(&mut self, batch: SourceBatch, steps: Vec<Step>) -> Result<()> {
         self.run.note(|progress| progress.set_lag(batch.lag));
         self.open.is_partial = batch.is_partial;
-        if batch.records.is_empty() && batch.offsets.is_empty() {
+        if batch.records.is_empty() && batch.offsets.is_empty() && steps.is_empty() {
             return Ok(());
         }
         self.open.since.get_or_insert(self.run.host.now().mono);
 
+        let mut records = batch.records.into_iter();
+        let mut written = 0;
+        for step in steps {
+            self.write_records(records.by_ref().take(step.position.saturating_sub(written))).await?;
+            written = written.max(step.position);
+            self.write_repair_step(step).await?;
+        }
+        self.write_records(records).await?;
+
+        self.open.offsets.extend(batch.offsets.into_iter().map(|position| (position.partition, position.offset)));
+        Ok(())
+    }
+
+    async fn write_records(&mut self, records: impl Iterator<Item = Record>) -> Result<()> {
         let mut portion = Vec::new();
         let mut bytes = 0;
         let mut topic = None;
-        for record in batch.records {
+        for record in records {
             let Some(record) = self.convert(record).await? else { continue };
             if topic.as_ref() != Some(&record.topic) {
                 self.prepare_topic(topic.insert(Arc::clone(&record.topic))).await?;
@@ -245,9 +265,45 @@ impl Writer<'_> {
                 bytes = 0;
             }
         }
-
-        self.open.offsets.extend(batch.offsets.into_iter().map(|position| (position.partition, position.offset)));
         self.send(portion).await
+    }
+
+    async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<()> {
+        // The topic's end has to be past all earlier records.
+        self.wait_for_acknowledgements(0).await?;
+        let partition = repair::partition_of(&topic);
+        let topic = self.pipeline.route(topic)?;
+        let Some(provenance) = end else {
+            let offset = Begin::find(self.admin()?, &topic).await?.print();
+            self.stored.offsets.insert(partition.clone(), offset.clone());
+            self.open.offsets.insert(partition, Some(offset));
+            return Ok(());
+        };
+
+        let begin = self.stored.offsets.get(&partition).and_then(Begin::parse).ok_or_else(|| {
+            Error::config(format_args!("the offset {partition} is missing or invalid"))
+                .with_remedy("Cancel the repair with `highwater connect snapshot --stop`, and request it again.")
+        })?;
+        self.announce_repair(&topic, begin, provenance).await
+    }
+
+    async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, mut provenance: Provenance) -> Result<()> {
+        // A topic that does not exist has no copies.
+        let Some(layout) = self.admin()?.layout(topic).await? else { return Ok(()) };
+        self.authorize(topic).await?;
+        let Run { host, recipe, .. } = self.run;
+        notice::ensure_topic(self.admin()?, &recipe.settings).await?;
+
+        let doubts = [
+            (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
+            (self.pipeline.has_filter(), "a filter of the source may drop rows"),
+            (tolerates_errors(&recipe.common), "errors.tolerance lets the source skip rows"),
+        ];
+        let doubt = doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned()));
+        provenance.doubt = provenance.doubt.or(doubt);
+
+        let notice = Notice::new((host.random() >> 11).cast_signed(), begin, layout.id.to_string(), provenance);
+        self.acknowledgement(self.producer.produce(vec![notice.record(topic)])).await.map(drop)
     }
 
     /// `None` if the record is dropped or skipped.

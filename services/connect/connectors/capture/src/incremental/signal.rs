@@ -4,7 +4,7 @@ use highwater_connect_api::{Error, Pattern, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Replacement, Request, condition};
+use super::{Repair, Replacement, Request, condition};
 
 const SIGNAL_BYTES_MAX: usize = 32 << 10;
 
@@ -32,6 +32,9 @@ pub struct Selection {
     /// Whether the tables' copies are emptied first. Debezium has no such field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     replace: bool,
+    /// Whether the copies lose the rows that are not sent. Debezium has no such field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    repair: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -81,14 +84,15 @@ impl Selection {
     pub fn requests(&self, tables: &[String]) -> Result<Vec<Request>> {
         let selected = self.select(tables)?;
         let replacement = self.replace.then_some(Replacement::Due);
-        let request = |table: &String| Request { table: table.clone(), replacement, ..Request::default() };
+        let repair = (self.repair || self.replace).then_some(Repair::Requested);
+        let request = |table: &String| Request { table: table.clone(), replacement, repair, ..Request::default() };
         let mut requests: Vec<_> = selected.iter().map(request).collect();
 
         let for_all = self.additional_condition.iter().map(|filter| ("(?s).*", filter));
         let specific = self.additional_conditions.iter().map(|own| (own.data_collection.as_str(), &own.filter));
         for (pattern, filter) in for_all.chain(specific).filter(|(_, filter)| !filter.trim().is_empty()) {
-            if self.replace {
-                return Err(Error::config("a replacement reads all rows, so it takes no condition"));
+            if repair.is_some() {
+                return Err(Error::config("a repair or a replacement reads all rows, so it takes no condition"));
             }
             condition::check(filter)?;
             let matched = matching(pattern, &selected)?;

@@ -1,17 +1,19 @@
 //! What the offset stores about incremental snapshots, and how signals change it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use highwater_connect_api::{Error, Object, Properties, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::Request;
 use super::signal::{Selection, Signal, matching};
 use super::topic::Positions;
+use super::{Repair, Request};
 
 /// The most bytes of the queue, and of the waiting signals. The whole offset must fit into a record.
 const LIST_BYTES_MAX: usize = 128 << 10;
+/// The most tables that are listed as due for a repair.
+const DUE_MAX: usize = 1024;
 const PROBLEMS_MAX: usize = 16;
 const MESSAGE_CHARACTERS_MAX: usize = 512;
 /// The subject of the problem with the last signal. Other subjects are qualified names.
@@ -23,6 +25,12 @@ const ACCEPTED: &str = "accepted";
 pub struct State {
     /// The tables to read. Only the first is started.
     pub queue: VecDeque<Request>,
+    /// The tables whose repairs are not yet in the queue.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub due: BTreeSet<String>,
+    /// If present, all tables whose names sort after it are due too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_after: Option<String>,
     pub is_paused: bool,
     pub topic: Positions,
     /// The messages of warnings, by subject.
@@ -49,7 +57,7 @@ impl State {
     /// The offset. Its fields other than `state` are for people and for `highwater connect snapshot`.
     pub fn print(&self) -> Object {
         let mut fields = Object::new();
-        fields.insert("remaining_tables".into(), self.queue.len().into());
+        fields.insert("remaining_tables".into(), (self.queue.len() + self.due.len()).into());
         fields.insert("paused".into(), self.is_paused.into());
         if let Some(request) = self.queue.front() {
             fields.insert("current_table".into(), json!(request.table));
@@ -88,7 +96,26 @@ impl State {
         !self.pending.is_empty()
     }
 
+    pub fn add_due(&mut self, table: &str) {
+        if self.due.len() < DUE_MAX || self.due.contains(table) {
+            self.due.insert(table.to_owned());
+        } else {
+            self.due_after = Some(String::new());
+        }
+    }
+
+    /// Whether the next of all tables have to be listed as due.
+    pub fn needs_due_tables(&self) -> bool {
+        self.due_after.is_some() && self.due.is_empty() && self.queue.is_empty()
+    }
+
     pub fn resolve(&mut self, tables: &[String]) {
+        if self.needs_due_tables() {
+            let rest: BTreeSet<_> = tables.iter().filter(|table| Some(*table) > self.due_after.as_ref()).collect();
+            self.due = rest.iter().take(DUE_MAX).map(|table| (*table).clone()).collect();
+            self.due_after = self.due.last().filter(|_| rest.len() > DUE_MAX).cloned();
+        }
+
         for (id, signal) in std::mem::take(&mut self.pending) {
             match self.apply(&signal, tables) {
                 Ok(()) => {
@@ -138,7 +165,11 @@ impl State {
             );
         }
 
-        for request in requests {
+        for mut request in requests {
+            // This is the operator's consent to a repair that needs it.
+            if request.condition.is_none() && self.due.remove(&request.table) {
+                request.repair = Some(Repair::Needed);
+            }
             self.problems.remove(&request.table);
             self.queue.push_back(request);
         }
@@ -148,17 +179,20 @@ impl State {
     fn stop(&mut self, patterns: &[String]) -> Result<()> {
         if patterns.is_empty() {
             self.queue.clear();
+            self.due.clear();
+            self.due_after = None;
             self.problems.clear();
         }
 
         let queued = self.queue.iter().map(|request| &request.table);
-        let known: Vec<_> = queued.chain(self.problems.keys()).cloned().collect();
+        let known: Vec<_> = queued.chain(&self.due).chain(self.problems.keys()).cloned().collect();
         let mut stopped = Vec::new();
         for pattern in patterns {
             stopped.extend(matching(pattern, &known)?);
         }
 
         self.queue.retain(|request| !stopped.contains(&&request.table));
+        self.due.retain(|table| !stopped.contains(&table));
         self.problems.retain(|subject, _| !stopped.contains(&subject));
         self.is_paused &= !self.queue.is_empty();
         Ok(())

@@ -11,12 +11,17 @@ const KEYS: &[Key] = crate::with_common_keys!(OWN_KEYS);
 /// A task whose configuration requests the table `s.a`.
 async fn start(offset: Option<SourceOffset>) -> Incremental<()> {
     let request = json!({"type": "execute-snapshot", "data": {"data-collections": ["s.a"]}});
-    let properties = [("topic.prefix".into(), "db".into()), ("signal.request.1".into(), request.to_string())];
+    start_with(&[("signal.request.1", &request.to_string())], offset).await
+}
+
+async fn start_with(keys: &[(&str, &str)], offset: Option<SourceOffset>) -> Incremental<()> {
+    let keys = keys.iter().chain(&[("topic.prefix", "db")]);
+    let properties = keys.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let context = Context {
         group: "workers".into(),
         connector: "db".into(),
         task: 0,
-        config: Config::new(properties.into(), KEYS).unwrap(),
+        config: Config::new(properties, KEYS).unwrap(),
         access: Access::OPERATOR.into(),
         cluster: Default::default(),
         permit: Permit::default(),
@@ -58,6 +63,109 @@ fn release(incremental: &mut Incremental<()>) -> Vec<String> {
     batch.records.iter().map(|record| record.topic.to_string()).collect()
 }
 
+/// The repairs that have begun or ended, as `begin TOPIC` and `end TOPIC`.
+fn steps(incremental: &mut Incremental<()>) -> Vec<String> {
+    let print = |step: Step| format!("{} {}", if step.end.is_some() { "end" } else { "begin" }, step.topic);
+    incremental.take_repair_steps().into_iter().map(print).collect()
+}
+
+#[tokio::test]
+async fn causes_share_a_repair_until_it_begins_and_survive_a_restart() {
+    let mut first = start_with(&[], None).await;
+    first.note_missing_rows("s.a", "It was rewritten.");
+    first.note_extra_rows("s.a", "it has lost a partition");
+
+    let mut second = start_with(&[], first.take_offset()).await;
+    second.advance().unwrap();
+    second.hold(chunk(["1", "2"]), ());
+    release(&mut second);
+    second.note_extra_rows("s.a", "it has lost another");
+    assert_eq!(steps(&mut second), ["begin db.s.a"]);
+
+    let mut third = start_with(&[], second.take_offset()).await;
+    third.hold(Chunk::default(), ());
+    release(&mut third);
+    assert_eq!(steps(&mut third), ["end db.s.a"]);
+
+    let mut fourth = start_with(&[], third.take_offset()).await;
+    fourth.advance().unwrap();
+    fourth.hold(Chunk::default(), ());
+    release(&mut fourth);
+    fourth.take_offset();
+    assert_eq!(steps(&mut fourth), ["begin db.s.a", "end db.s.a"]);
+    assert_eq!(fourth.context.warnings.active(), []);
+}
+
+#[tokio::test]
+async fn a_failed_repair_stops_the_task_unless_its_table_is_gone_or_excluded() {
+    for (table, excluded, stops) in [("s.a", "s.b", true), ("s.gone", "s.b", false), ("s.a", "s.a", false)] {
+        let mut first = start_with(&[], None).await;
+        first.note_missing_rows(table, "It was rewritten.");
+
+        let mut second = start_with(&[("repair.exclude.list", excluded)], first.take_offset()).await;
+        second.advance().unwrap();
+        second.abandon(&Error::config("it has no key"));
+        resolve(&mut second);
+        second.take_offset();
+        assert_eq!(second.advance().is_err(), stops, "{table} {excluded}");
+        assert_eq!(second.is_queued(table), stops, "{table} {excluded}");
+    }
+}
+
+#[tokio::test]
+async fn an_outbox_is_read_again_only_on_request() {
+    let keys = [
+        ("transforms", "out"),
+        ("transforms.out.type", "io.debezium.transforms.outbox.EventRouter"),
+        ("transforms.out.predicate", "is_outbox"),
+        ("predicates.is_outbox.pattern", "db.s.a"),
+    ];
+    let mut first = start_with(&keys, None).await;
+    first.note_extra_rows("s.a", "it has lost a partition");
+    for table in ["s.a", "s.b"] {
+        first.note_truncation(table, 0);
+    }
+    assert_eq!(steps(&mut first), ["begin db.s.b", "end db.s.b"]);
+    assert_eq!(first.take_offset(), None);
+
+    first.note_missing_rows("s.a", "It was rewritten.");
+    let mut second = start_with(&keys, first.take_offset()).await;
+    assert!(second.advance().unwrap_err().to_string().contains("`highwater connect snapshot db s.a`"));
+
+    signal(&mut second, "execute-snapshot", &json!({"data-collections": ["s.a"]}));
+    second.take_offset();
+    second.advance().unwrap();
+    second.hold(Chunk::default(), ());
+    release(&mut second);
+    assert!(steps(&mut second).is_empty() && second.state.due.is_empty());
+}
+
+#[tokio::test]
+async fn skipping_that_is_asked_for_keeps_the_rows_of_copies() {
+    for (keys, count) in [(&[][..], 2), (&[("skipped.operations", "t")], 0), (&[("skipped.operations", "d")], 0)] {
+        let mut incremental = start_with(keys, None).await;
+        incremental.note_truncation("s.a", 0);
+        assert_eq!(steps(&mut incremental).len(), count, "{keys:?}");
+    }
+}
+
+#[test]
+fn more_tables_than_an_offset_lists_are_all_repaired() {
+    let tables: Vec<_> = (0..2500).map(|number| format!("s.t{number}")).collect();
+    let mut state = State::default();
+    for table in &tables {
+        state.add_due(table);
+    }
+
+    let mut repaired = BTreeSet::new();
+    while !state.due.is_empty() {
+        assert!(state.due.len() <= 1024);
+        repaired.append(&mut state.due);
+        state.resolve(&tables);
+    }
+    assert_eq!(repaired.len(), tables.len());
+}
+
 #[tokio::test]
 async fn a_restart_resumes_after_the_released_rows_and_repeats_no_request() {
     let mut first = start(None).await;
@@ -85,7 +193,7 @@ async fn a_stop_drops_the_held_chunk_and_leaves_other_tables() {
 }
 
 #[tokio::test]
-async fn a_replacement_truncates_once_for_each_loss_and_warns_until_its_end() {
+async fn a_replacement_truncates_once_and_warns_until_its_end() {
     let probe = || Chunk { truncations: vec![Record::new("t".into(), Data::NULL, Data::NULL)], ..chunk(["1", "2"]) };
     let mut first = start(None).await;
     signal(&mut first, "stop-snapshot", &json!({}));
@@ -97,11 +205,6 @@ async fn a_replacement_truncates_once_for_each_loss_and_warns_until_its_end() {
     let mut second = start(first.take_offset()).await;
     second.hold(chunk(["1", "2"]), ());
     assert_eq!(release(&mut second), ["1", "2"]);
-
-    second.note_extra_rows("s.b", "it was truncated");
-    second.hold(probe(), ());
-    assert_eq!(release(&mut second), ["t"]);
-    assert_eq!(second.next_chunk().unwrap().after, None);
 
     second.hold(Chunk::default(), ());
     release(&mut second);

@@ -116,9 +116,8 @@ impl Emitter<'_> {
     }
 
     fn truncate(&mut self, name: &TableName) -> Result<()> {
+        let header = self.shared.incremental.note_truncation(&name.to_string(), self.batch.records.len());
         if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
-            self.shared.ask_for_snapshot(name, "was truncated while skipped.operations has t");
-            self.note_removed_rows(name, "it was truncated while skipped.operations has t");
             return Ok(());
         }
         if self.shared.history.catalog().is_outdated(name) {
@@ -130,12 +129,7 @@ impl Emitter<'_> {
         };
 
         let table = Table::new(name, definition, self.shared)?;
-        self.send(&table, "t", [None, None], None);
-        if self.shared.settings.common.diverts_truncations() {
-            self.note_removed_rows(name, "a transform drops or reroutes its truncation");
-        } else {
-            self.shared.incremental.note_repaired(&name.to_string());
-        }
+        self.send(&table, "t", [None, None], header);
         Ok(())
     }
 

@@ -4,11 +4,12 @@
 //! `__highwater.*` headers from change data capture. Their lineage identifies the source's columns across renames.
 
 use highwater_connect_api::model::{Codec, Kind, Schema, Value};
-use highwater_connect_api::{Data, Error, Record, Result};
+use highwater_connect_api::{Data, Error, Origin, Record, Result, repair};
 use highwater_formats::json::JsonCodec;
 
 use super::datum::Datum;
 use super::hints::{Hints, Lineage};
+use super::queue::origin;
 use super::settings::{Action, KeyMode, Settings};
 use crate::dialect::TableName;
 
@@ -98,13 +99,25 @@ impl<'a> Change<'a> {
         Ok(Some(change))
     }
 
-    /// For a record without an effect: its table, if it is a truncation that a copy of the source would need.
-    pub fn skipped_truncation(record: &Record, extras: &Extras, settings: &Settings) -> Option<TableName> {
+    /// Fails for a record without an effect, if it removes rows and no key says whether the table is to keep them.
+    pub fn check_skipped(record: &Record, settings: &Settings) -> Result<()> {
+        if !settings.mirrors_rows() {
+            return Ok(());
+        }
+
         let value = Datum::of(&record.value).branch();
-        let is_truncation = value.field("op").and_then(Datum::text) == Some("t");
-        // A sink that skips deletes keeps old rows on purpose.
-        let is_needed = extras.hints.replacement.is_some() || (is_truncation && settings.deletes);
-        is_needed.then(|| settings.table(&record.topic, value.field("source")).ok()).flatten()
+        let op = value.field("op").and_then(Datum::text);
+        let (event, key) = if !settings.deletes && (value.is_null() || op == Some("d")) {
+            ("a delete", "delete.enabled")
+        } else if op == Some("t") && settings.follows_repairs() && !repair::is_announced(record) {
+            ("a truncation", "truncate.enabled")
+        } else {
+            return Ok(());
+        };
+
+        let Origin { partition, offset } = origin(record);
+        Err(Error::config(format_args!("offset {offset} of {partition} is {event}, and {key} is not set"))
+            .with_remedy("Set it to true to delete rows, or to false to keep them."))
     }
 
     /// Whether its key has to find existing rows.

@@ -17,7 +17,7 @@ use super::settings::Settings;
 use crate::database::Class;
 use crate::dialect::Dialect;
 
-/// The statement that creates the table of a change. `options` are MySQL's table options, as SQL.
+/// The statement that creates the table of a change. `options` is the SQL that follows its columns.
 ///
 /// Columns outside the key are nullable, so that the source may drop a field or make it optional.
 pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str) -> Result<String> {
@@ -45,7 +45,7 @@ pub fn create_statement(settings: &Settings, change: &Change<'_>, options: &str)
     if !key.is_empty() {
         parts.push(format!("PRIMARY KEY ({})", key.join(", ")));
     }
-    Ok(format!("CREATE TABLE IF NOT EXISTS {} ({}){options}", dialect.table(&change.table), parts.join(", ")))
+    Ok(format!("CREATE TABLE {} ({}){options}", dialect.table(&change.table), parts.join(", ")))
 }
 
 /// Fails if two fields differ only in case, unless the table's columns may do so too.

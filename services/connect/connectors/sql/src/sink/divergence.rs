@@ -62,7 +62,7 @@ pub fn warn_of_removed_rows(table: &TableName, topic: &str, warnings: &Warnings)
 /// Reports what the table or the settings lose of a record, although the server accepts it.
 pub fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
     let table = &write.table.name;
-    for column in &write.approximated {
+    for column in &write.rounded {
         let subject = format!("{table}.{}", write.table.quoted[*column]);
         let message = format!(
             "the type of {subject} cannot hold a value of its source exactly. Correct the value in the source, or \

@@ -12,8 +12,7 @@ use highwater_connect_api::{Error, Result};
 use jiff::tz::TimeZone;
 
 use super::datum::{Datum, Logical, MICRO, MILLI};
-use super::substitute::{date_in_range, finite_number, time_in_range, without_nul};
-use crate::database::{Class, Column};
+use crate::database::Class;
 use crate::dialect::{Dialect, excerpt};
 
 /// Debezium's infinite timestamps are beyond this in any unit, and PostgreSQL's finite ones that fit are below.
@@ -46,29 +45,6 @@ enum Plain {
 impl Encoder<'_> {
     pub fn literal(self, datum: Datum<'_>, class: &Class) -> Result<String> {
         Ok(self.quote(self.plain(datum, class)?))
-    }
-
-    /// The literal for a column outside the key, and whether it is a substitute for a value that the server rejects.
-    pub fn literal_or_substitute(self, datum: Datum<'_>, column: &Column) -> Result<(String, bool)> {
-        if self.dialect == Dialect::MySql
-            && let Some(literal) = finite_number(datum.branch().value, column)
-        {
-            return Ok((literal.to_owned(), true));
-        }
-
-        let plain = self.plain(datum, &column.class)?;
-        if let Plain::Text(text) = &plain {
-            if self.dialect == Dialect::Postgres
-                && let Some(text) = without_nul(text, column)
-            {
-                return Ok((self.dialect.text(&text), true));
-            }
-            let time = time_in_range(text, column, self.dialect);
-            if let Some(literal) = time.or_else(|| date_in_range(text, column, self.dialect)) {
-                return Ok((literal, true));
-            }
-        }
-        Ok((self.quote(plain), false))
     }
 
     fn quote(self, plain: Plain) -> String {

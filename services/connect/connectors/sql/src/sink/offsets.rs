@@ -5,6 +5,7 @@
 //!   successor reads the offset, or it writes nothing. That also settles a commit whose outcome its task never learned.
 //! * Rows are never deleted, so an epoch never repeats.
 //! * An offset counts only for the topic whose id is beside it. One without an id is adopted at the next takeover.
+//! * A topic's row for the partition -1 has the id of the last repair that was applied, in place of an offset.
 //! * The *leader epoch* is Kafka's. It shows whether the cluster was restored after the offset was stored.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,6 +173,29 @@ impl OffsetTable {
         connection.exists(&format!("{} AND partition_id > 0", self.query_of_topic(topic))).await
     }
 
+    /// The committed offsets of a topic, and its last repair. With `locks`, no task commits until the transaction ends.
+    pub async fn read_topic(
+        &self,
+        connection: &mut Connection,
+        topic: &str,
+        locks: bool,
+    ) -> Result<(SinkOffsets, Option<i64>)> {
+        let query = format!("{}{}", self.query_of_topic(topic), if locks { " FOR UPDATE" } else { "" });
+        let rows = connection.query(&query).await?;
+        let offsets = rows.iter().filter_map(|row| {
+            Some((TopicPartition::new(topic, PartitionIndex(row.integer(0)?.try_into().ok()?)), row.integer(1)?))
+        });
+
+        let mut offsets: SinkOffsets = offsets.collect();
+        let repair = offsets.remove(&repair_row(topic));
+        Ok((offsets, repair))
+    }
+
+    /// Notes that a repair is applied, and commits.
+    pub async fn commit_repair(&self, connection: &mut Connection, topic: &str, id: i64) -> Result<()> {
+        self.commit(connection, &SinkOffsets::from([(repair_row(topic), id)])).await
+    }
+
     /// Applies a user's change, and fences any task that still runs.
     pub async fn alter(&self, connection: &mut Connection, change: &OffsetChange) -> Result<()> {
         let mut statements = match change {
@@ -189,6 +213,8 @@ impl OffsetTable {
         if let OffsetChange::Sink(offsets) = change {
             // The user means the topic that has the name now, with the records that it has now.
             for (partition, _) in offsets {
+                // A replay brings back the rows that a repair has deleted.
+                statements += &format!("; {}", self.update(&repair_row(&partition.topic), "next_offset = NULL"));
                 if has_topic_ids {
                     statements += &format!("; {}", self.bind(partition, None));
                 }
@@ -371,4 +397,8 @@ impl OffsetTable {
     fn is_own(&self) -> String {
         format!("group_id = {} AND connector = {}", self.owner[0], self.owner[1])
     }
+}
+
+fn repair_row(topic: &str) -> TopicPartition {
+    TopicPartition::new(topic, PartitionIndex(-1))
 }

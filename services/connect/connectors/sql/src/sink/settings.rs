@@ -38,15 +38,26 @@ pub const KEYS: &[Key] = &[
          of the columns.",
     )
     .aliases(&["primary.key.fields"]),
-    Key::new("delete.enabled", KeyType::Boolean, "Whether tombstones and delete events delete rows, or are skipped.")
-        .default("false"),
+    Key::new(
+        "delete.enabled",
+        KeyType::Boolean,
+        "Whether tombstones and delete events delete rows, or are skipped. Unless it is set, the first stops a sink \
+         whose key comes from the record.",
+    )
+    .default("false"),
     Key::new("truncate.enabled", KeyType::Boolean, "Whether truncate events delete all rows, or are skipped.")
         .default("false"),
+    Key::new(
+        "repair.delete.enabled",
+        KeyType::Boolean,
+        "Whether a repair deletes the rows that it has not written again. Unless it is set, the sink deletes them \
+         where that is certain to be right, and otherwise stops.",
+    ),
     Key::new(
         "exclusive.tables",
         KeyType::List,
         "The tables that only one topic writes to, and no application, as `NAME` or `SCHEMA.NAME`; `*` for all. A \
-         replacement empties no other table, and a plain truncation of one raises a warning.",
+         repair deletes rows only in these, and in tables that the sink has created.",
     ),
     Key::new(
         "table.name.format",
@@ -152,6 +163,11 @@ pub struct Settings {
     pub key_fields: Vec<String>,
     pub deletes: bool,
     pub truncates: bool,
+    /// Whether the operator has said that deletes are skipped.
+    pub keeps_deleted_rows: bool,
+    /// The same for truncations.
+    pub keeps_truncated_rows: bool,
+    pub repair_deletes: Option<bool>,
     pub creates: bool,
     pub evolves: bool,
     pub placeholder: String,
@@ -183,6 +199,7 @@ impl Settings {
     pub fn new(class: SqlSink, config: &Config, access: &Access) -> Result<Self, Problem> {
         let dialect = Url::of(config, access)?.dialect;
         let list = |key| config.list(key).into_iter().map(str::to_owned).collect::<Vec<_>>();
+        let given = |key| config.is_set(key).then(|| config.boolean(key));
         let is_basic = config.string("schema.evolution") == "basic";
         let is_quoted = config
             .optional(keys::QUOTING.name)
@@ -195,6 +212,9 @@ impl Settings {
             key_fields: list("pk.fields"),
             deletes: config.boolean("delete.enabled"),
             truncates: config.boolean("truncate.enabled"),
+            keeps_deleted_rows: given("delete.enabled") == Some(false),
+            keeps_truncated_rows: given("truncate.enabled") == Some(false),
+            repair_deletes: given("repair.delete.enabled"),
             creates: is_basic || config.boolean("auto.create"),
             evolves: is_basic || config.boolean("auto.evolve"),
             placeholder: config.string("unavailable.value.placeholder").to_owned(),
@@ -224,7 +244,7 @@ impl Settings {
         if self.key_mode == KeyMode::None && self.action != Action::Insert {
             return Err(Problem::new("pk.mode", "upserts and updates need a primary key"));
         }
-        if self.deletes && matches!(self.key_mode, KeyMode::None | KeyMode::Kafka) {
+        if self.deletes && !self.has_record_key() {
             return Err(Problem::new("delete.enabled", "needs a primary key from the record, such as record_key"));
         }
         if self.key_mode == KeyMode::Kafka && self.key_fields.len() != COORDINATES.len() {
@@ -245,6 +265,20 @@ impl Settings {
     /// Whether a table has one row for each of the records' whole keys.
     pub fn has_source_key(&self) -> bool {
         self.key_mode == KeyMode::Key && self.key_fields.is_empty() && self.action != Action::Insert
+    }
+
+    /// Whether a record's key stands for a row, which the table is to lose with its source.
+    pub fn mirrors_rows(&self) -> bool {
+        self.has_record_key() && (self.action != Action::Insert || self.deletes) && !self.keeps_deleted_rows
+    }
+
+    /// Whether a table is to lose the rows that a repair does not write again.
+    pub fn follows_repairs(&self) -> bool {
+        self.has_record_key() && self.repair_deletes.unwrap_or(self.mirrors_rows() && !self.keeps_truncated_rows)
+    }
+
+    fn has_record_key(&self) -> bool {
+        !matches!(self.key_mode, KeyMode::None | KeyMode::Kafka)
     }
 
     /// Whether the operator has declared that all rows of a table come from one topic. Rows do not show their writer.

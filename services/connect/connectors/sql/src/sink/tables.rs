@@ -12,11 +12,13 @@ use std::rc::Rc;
 use highwater_connect_api::{Error, ErrorKind, Result, WarningKind, Warnings};
 
 use super::change::{Change, ROUTER_FIELD};
+use super::claims::Claims;
+use super::column_type::is_rounded;
 use super::definition::create_statement;
 use super::hints::Lineage;
 use super::migration::{Mark, Migration, Step};
 use super::settings::{Action, Settings};
-use crate::database::{Column, Connection, find_column};
+use crate::database::{Class, Column, Connection, find_column};
 use crate::dialect::{Dialect, TableName};
 
 /// The most descriptions that are kept. Records can name any number of tables.
@@ -27,6 +29,7 @@ const STEPS_MAX: usize = 4800;
 /// The tables that a task has described.
 #[derive(Default)]
 pub struct Tables {
+    pub claims: Claims,
     /// `None` is a table that did not exist.
     described: BTreeMap<TableName, Option<Rc<Table>>>,
     /// The tables on whose columns the user cannot comment.
@@ -88,6 +91,7 @@ impl Tables {
         connection: &mut Connection,
         settings: &Settings,
         change: &mut Change<'_>,
+        topic: &str,
         is_in_use: bool,
     ) -> Result<Target> {
         let known = match self.described.get(&change.table) {
@@ -100,15 +104,14 @@ impl Tables {
             None if !settings.creates => return Err(missing_table(settings.dialect, &change.table)),
             None if is_removal => return Ok(Target::Missing),
             None => {
-                let statement = create_statement(settings, change, connection.table_options())?;
+                let claim = self.claims.clause(settings.dialect, &change.table, topic);
+                let statement = create_statement(settings, change, &format!("{}{claim}", connection.table_options()))?;
                 self.create(connection, &change.table, &statement).await?
             }
         };
 
-        // `ByLogicalTableRouter` adds a field to keys. A table without that column does not merge several sources.
-        for key in [&mut change.key].into_iter().chain(&mut change.other_key) {
-            key.retain(|(name, _)| *name != ROUTER_FIELD || table.position(name).is_some());
-        }
+        self.claims.admit(connection, &change.table, topic).await?;
+        table.drop_router_field(change);
 
         match (Migration { settings, table: &table, change }).next_step()? {
             None => Ok(Target::Ready(table)),
@@ -241,6 +244,21 @@ impl Table {
     fn is_reshaped(&self, altered: &Self, change: &Change<'_>) -> bool {
         let mut pairs = self.columns.iter().zip(&altered.columns);
         pairs.any(|(old, new)| old.is_primary != new.is_primary || (change.lsn == 0 && old.name != new.name))
+    }
+
+    /// `ByLogicalTableRouter` adds a field to keys. A table without that column does not merge several sources.
+    pub fn drop_router_field(&self, change: &mut Change<'_>) {
+        for key in [&mut change.key].into_iter().chain(&mut change.other_key) {
+            key.retain(|(name, _)| *name != ROUTER_FIELD || self.position(name).is_some());
+        }
+    }
+
+    /// Whether the key of a change equals what the table has stored for it. MySQL compares a float with a double.
+    pub fn can_find(&self, change: &Change<'_>) -> bool {
+        change.key.iter().all(|(name, datum)| {
+            let column = self.column_of(change, name).map(|column| &self.columns[column]);
+            column.is_some_and(|column| column.class != Class::Float32 && !is_rounded(column, *datum))
+        })
     }
 
     /// The column with a field's name.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use highwater_connect_api::repair::{self, Progress, Repair, Rewritten};
 use highwater_connect_api::{
     Backlog, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch,
     SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
@@ -24,6 +25,7 @@ use super::queue::{Queue, origin};
 use super::replacement::{Barrier, Verdict};
 use super::script::SCRIPT_BYTES;
 use super::settings::{Action, Settings};
+use super::sweep::{Sweeper, Sweeps};
 use super::tables::{Tables, Target};
 use super::write::Write;
 use crate::database::Connection;
@@ -42,6 +44,7 @@ pub struct SinkTask {
     offsets: OffsetTable,
     queue: Queue,
     outdated: OutdatedTables,
+    sweeps: Sweeps,
     /// The offsets that were committed since the last flush.
     committed: SinkOffsets,
     last_used: Instant,
@@ -82,6 +85,7 @@ impl SinkTask {
             offsets,
             queue: Queue::default(),
             outdated: OutdatedTables::default(),
+            sweeps: Sweeps::default(),
             committed: SinkOffsets::new(),
             last_used: Instant::now(),
             last_retried: Instant::now(),
@@ -261,13 +265,20 @@ impl Writer {
         let origin = origin(record);
         let extras = Extras::new(record, settings)?;
         let Some(change) = Change::new(record, &extras, settings)? else {
-            if let Some(table) = Change::skipped_truncation(record, &extras, settings) {
-                let obstacle = "the sink has skipped a truncation. Set truncate.enabled=true and exclusive.tables";
-                warn_of_kept_rows(&settings.dialect.table(&table), obstacle, &self.warnings);
-            }
+            Change::check_skipped(record, settings)?;
             prepared.skipped.push(origin.clone());
             return Ok(true);
         };
+
+        // Other partitions may be ahead or behind, and the repair that follows deletes exactly the earlier rows.
+        if change.action == Action::Truncate
+            && change.hints.replacement.is_none()
+            && repair::is_announced(record)
+            && settings.follows_repairs()
+            && offsets.has_several_partitions(&mut self.connection, &origin.partition.topic).await?
+        {
+            return Ok(true);
+        }
 
         let (Action::Truncate, Some(replacement)) = (change.action, &change.hints.replacement) else {
             return self.prepare_change(record, change, prepared).await;
@@ -289,6 +300,7 @@ impl Writer {
                 Ok(false)
             }
             Verdict::Skip => Ok(true),
+            Verdict::Reject(_) if repair::is_announced(record) && settings.follows_repairs() => Ok(true),
             Verdict::Reject(obstacle) => {
                 warn_of_kept_rows(&settings.dialect.table(&change.table), &obstacle, &self.warnings);
                 Ok(true)
@@ -305,7 +317,8 @@ impl Writer {
     ) -> Result<bool> {
         let Self { connection, settings, tables, .. } = self;
         let is_in_use = prepared.tables.contains(&change.table);
-        let write = match tables.prepare(connection, settings, &mut change, is_in_use).await? {
+        let topic = &origin(record).partition.topic;
+        let write = match tables.prepare(connection, settings, &mut change, topic, is_in_use).await? {
             Target::Ready(table) => Write::new(table, &change, settings)?,
             Target::Reshaped(table) => {
                 prepared.note_hazard(Hazard::Migration, record, &table.name);
@@ -336,8 +349,8 @@ impl Writer {
             divergence::resolve(&write.table, &self.warnings).await;
         } else if change.action == Action::Truncate {
             prepared.note_hazard(Hazard::Truncation, record, table);
-            if !settings.is_exclusive(&change.table) {
-                warn_of_removed_rows(&change.table, &origin(record).partition.topic, &self.warnings);
+            if !settings.is_exclusive(&change.table) && !tables.claims.holds(connection, &change.table, topic).await? {
+                warn_of_removed_rows(&change.table, topic, &self.warnings);
             }
         } else if write.reads && change.other_key.is_some() {
             prepared.note_hazard(Hazard::MovedValue, record, table);
@@ -364,6 +377,7 @@ impl Sink for SinkTask {
         topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
+            self.writer.tables.claims.open(topic_ids);
             let stored = self.offsets.take_over(&mut self.writer.connection, partitions, topic_ids).await?;
 
             // The earlier owner may have committed to the database, and ended before it committed the group's offsets.
@@ -413,7 +427,18 @@ impl Sink for SinkTask {
         })
     }
 
+    fn follows_repairs(&self) -> bool {
+        self.writer.settings.follows_repairs()
+    }
+
+    fn repair<'a>(&'a mut self, repair: &'a Repair, rows: &'a mut dyn Rewritten) -> Pending<'a, Result<Progress>> {
+        let Writer { connection, settings, tables, .. } = &mut self.writer;
+        let sweeper = Sweeper { connection, settings, offsets: &self.offsets, claims: &tables.claims, repair, rows };
+        Box::pin(self.sweeps.advance(sweeper))
+    }
+
     fn close(&mut self, partitions: &[TopicPartition]) {
+        self.sweeps.close(partitions);
         self.offsets.release(partitions);
         self.queue.close(partitions);
         self.outdated.close(partitions);

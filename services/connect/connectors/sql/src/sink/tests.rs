@@ -232,7 +232,7 @@ fn a_created_table_has_the_key_the_types_and_the_defaults() {
         let settings = settings(SqlSink::Confluent, &[("connection.url", url), ("pk.mode", "record_key")]);
         let extras = Extras::new(&record, &settings).unwrap();
         let statement = create_statement(&settings, &Change::new(&record, &extras, &settings).unwrap().unwrap(), "");
-        let expected = format!("CREATE TABLE IF NOT EXISTS t ({expected}, PRIMARY KEY (a, b))");
+        let expected = format!("CREATE TABLE t ({expected}, PRIMARY KEY (a, b))");
         assert_eq!(statement.unwrap().replace(['"', '`'], ""), expected);
     }
 }

@@ -30,8 +30,8 @@ pub struct Write {
     /// Statements to run before and after it, for a row whose key has changed.
     pub before: Vec<String>,
     pub after: Vec<String>,
-    /// The columns that get less than the exact value of their source.
-    pub approximated: Vec<usize>,
+    /// The columns whose declared precision rounds their values.
+    pub rounded: Vec<usize>,
 }
 
 impl Write {
@@ -57,6 +57,14 @@ impl Write {
         Ok(write)
     }
 
+    /// The condition that selects the row of a change. The table must have a column for each field of the key.
+    pub fn lookup(table: Rc<Table>, change: &Change<'_>, settings: &Settings) -> Result<String> {
+        let encoder = Encoder { dialect: settings.dialect, zone: &settings.zone, is_envelope: change.is_envelope };
+        let mut write = Self::of_key(table, change, &change.key, encoder)?;
+        write.use_exact_key(change, encoder);
+        Ok(write.condition())
+    }
+
     /// Adds the columns outside the key. If the row's key has changed, `old` is the condition for its former key.
     fn push_values(
         &mut self,
@@ -76,19 +84,17 @@ impl Write {
                 continue;
             }
 
-            let text = change.hints.exact.get(*name);
-            let exact = text.and_then(|text| encoder.exact(text, *datum, &described.class));
-            let loses_exact_value = text.is_some() && exact.is_none();
-            let encoded = match exact {
-                Some(literal) => Ok((literal, false)),
-                None => encoder.literal_or_substitute(*datum, described),
+            let literal = match change.hints.exact.get(*name) {
+                Some(text) => encoder.exact(text, *datum, &described.class).ok_or_else(|| {
+                    Error::data("its type cannot hold the source's value")
+                        .with_remedy("Give the column a text type, or skip with errors.tolerance=all.")
+                }),
+                None => encoder.literal(*datum, &described.class),
             };
-
-            let is_substitute = matches!(encoded, Ok((_, true)));
-            if loses_exact_value || is_substitute || is_rounded(described, *datum) {
-                self.approximated.push(column);
+            if is_rounded(described, *datum) {
+                self.rounded.push(column);
             }
-            self.push(column, encoded.map(|(literal, _)| literal))?;
+            self.push(column, literal)?;
         }
         Ok(())
     }
@@ -116,7 +122,7 @@ impl Write {
             reads: false,
             before: Vec::new(),
             after: Vec::new(),
-            approximated: Vec::new(),
+            rounded: Vec::new(),
         };
         for (name, datum) in key {
             let column = write.table.column_of(change, name).expect("the table was prepared for the change");

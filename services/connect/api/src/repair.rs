@@ -1,0 +1,101 @@
+//! Repairs: a source writes the rows of a table again, and sinks then delete the rows that it has not written.
+//!
+//! The source's worker notes the end offsets of the topic when a repair begins. When it ends, the worker publishes them
+//! in a *notice*, in a topic of its own. The table's topic gets only ordinary records. A truncation is a repair without
+//! rows, which begins and ends at one position.
+//!
+//! Invariants:
+//! * Every row that the table has at the end has a record at or after the notice's offsets. So a copy's row without
+//!   such a record is stale, and stays so: an old notice may be applied at any time, and any number of times.
+//! * The offsets are stored with the source's, and the notice is committed with the last row. A repair that is
+//!   cancelled has no notice, and one that starts over notes new offsets.
+//! * A notice replaces the topic's earlier one, whose offsets are not higher.
+//! * The task that has partition 0 applies a notice, once all partitions are written up to the ends that they had after
+//!   the notice. No stale row can follow, and no rewritten row is missing.
+//! * That task finds the rewritten keys by reading the topic again, through its own converters and transforms. It reads
+//!   as far as any task has written, so changes that were streamed meanwhile count too. Compaction keeps every key.
+//! * A sink deletes nothing if some of those records are gone, or if a row may have another writer. It stops instead.
+//!
+//! Deliberately absent: markers in the table's topic, on which other products' sinks would fail. So are deletes for the
+//! keys in the topic, since copies also have rows whose records have expired.
+
+use std::sync::Arc;
+
+use crate::{Object, Pending, Record, Result, SinkOffsets, SourcePartition};
+
+/// The compacted topic of notices. All groups of workers share it, and its keys are the names of topics.
+pub const TOPIC: &str = "__connect-repairs";
+/// The header of a truncation that a notice follows, so that dropping it leaves no copy wrong.
+pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
+/// The field of the source partition in which the worker keeps the offsets of a topic's last repair.
+const PARTITION_FIELD: &str = "repair_of";
+
+/// The begin or the end of a repair, as its source reports it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// How many records of the batch precede it.
+    pub position: usize,
+    /// The topic, before any transform.
+    pub topic: Arc<str>,
+    /// `None` at the begin.
+    pub end: Option<Provenance>,
+}
+
+/// Where the rows of a repair come from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Provenance {
+    /// The fields of an envelope's `source` that name the table.
+    pub source: Object,
+    /// Why a row that is not written again may still be wanted, as a clause. An operator has to decide then.
+    pub doubt: Option<String>,
+}
+
+/// A notice, as a sink gets it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Repair {
+    /// Differs from that of the topic's other notices. It is not negative.
+    pub id: i64,
+    /// The topic that the sink reads.
+    pub topic: String,
+    /// The topic that its records have after the sink's transforms.
+    pub routed_topic: Arc<str>,
+    /// The source's, with any doubt that the sink's transforms add.
+    pub provenance: Provenance,
+    /// The offsets that the sink has to reach first. Partitions without records are left out.
+    pub ends: SinkOffsets,
+}
+
+/// How far a sink has got with a [`Repair`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It cannot go on now. The next call gets a new [`Rewritten`].
+    Waiting,
+    /// The next call is for the same repair, and continues with the same [`Rewritten`].
+    Working,
+    /// It is applied.
+    Done,
+}
+
+/// The records of a topic from the begin of a repair on, converted and transformed.
+pub trait Rewritten {
+    /// The next records below `ends`, which must not move back; `None` if there are no more.
+    fn read<'a>(&'a mut self, ends: &'a SinkOffsets) -> Pending<'a, Result<Option<Vec<Record>>>>;
+
+    /// Whether some of the records so far were deleted, or could not be converted.
+    fn has_gaps(&self) -> bool;
+}
+
+/// Whether a record has the [`ANNOUNCED_HEADER`].
+pub fn is_announced(record: &Record) -> bool {
+    record.headers.iter().any(|header| header.key == ANNOUNCED_HEADER)
+}
+
+/// The source partition in which the worker keeps the offsets of a topic's last repair.
+pub fn partition_of(topic: &str) -> SourcePartition {
+    SourcePartition::new([(PARTITION_FIELD, topic)])
+}
+
+/// Whether a source partition is one of [`partition_of`].
+pub fn owns(partition: &SourcePartition) -> bool {
+    partition.fields().contains_key(PARTITION_FIELD)
+}

@@ -1,0 +1,84 @@
+//! The notices of [repairs](highwater_connect_api::repair), and how a source task writes them.
+
+use std::sync::Arc;
+
+use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::OutgoingRecord;
+use highwater_client_machine::admin::offsets::LATEST;
+use highwater_connect_api::repair::{self, Provenance};
+use highwater_connect_api::{Object, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::admin::Admin;
+use crate::{Settings, StorageTopic};
+
+/// The value of a record in [`repair::TOPIC`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Notice {
+    pub id: i64,
+    #[serde(flatten)]
+    pub begin: Begin,
+    pub source: Object,
+    pub doubt: Option<String>,
+}
+
+/// Where a repair has begun in its topic.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Begin {
+    /// `None` if the topic did not exist.
+    pub topic_id: Option<String>,
+    /// An offset for each partition. Partitions that are added later begin at 0.
+    pub begins: Vec<i64>,
+}
+
+impl Begin {
+    /// The present end of a topic.
+    pub async fn find(admin: &Admin, topic: &str) -> Result<Self> {
+        let Some(layout) = admin.layout(topic).await? else { return Ok(Self::default()) };
+        let begins = admin.list_offsets(topic, layout, LATEST).await?.into_values().collect();
+        Ok(Self { topic_id: Some(layout.id.to_string()), begins })
+    }
+
+    /// Reads a source offset.
+    pub fn parse(offset: &Object) -> Option<Self> {
+        serde_json::from_str(offset.get("begin")?.as_str()?).ok()
+    }
+
+    /// The source offset, which has to be flat.
+    pub fn print(&self) -> Object {
+        Object::from_iter([("begin".to_owned(), json!(self).to_string().into())])
+    }
+}
+
+impl Notice {
+    /// The notice for the topic that has the id `topic_id` now. All records of a newer topic are the repair's.
+    pub fn new(id: i64, mut begin: Begin, topic_id: String, Provenance { source, doubt }: Provenance) -> Self {
+        if begin.topic_id.as_ref() != Some(&topic_id) {
+            begin = Begin { topic_id: Some(topic_id), begins: Vec::new() };
+        }
+        Self { id, begin, source, doubt }
+    }
+
+    pub fn record(&self, topic: &str) -> OutgoingRecord {
+        OutgoingRecord {
+            topic: Arc::from(repair::TOPIC),
+            partition: Some(PartitionIndex(0)),
+            timestamp: None,
+            key: Some(topic.to_owned().into()),
+            value: Some(json!(self).to_string().into()),
+            headers: Vec::new(),
+        }
+    }
+}
+
+/// Creates the topic of notices unless it exists, with as many replicas as the topic of offsets.
+pub(super) async fn ensure_topic(admin: &Admin, settings: &Settings) -> Result<()> {
+    let topic = StorageTopic {
+        name: repair::TOPIC.to_owned(),
+        partitions: 1,
+        replication_factor: settings.offset_topic.replication_factor,
+        configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
+    };
+    admin.ensure_topic(&topic).await.map(drop).map_err(|error| error.about("cannot announce a repair"))
+}
