@@ -4,6 +4,7 @@ import json
 
 from confluent_kafka import Producer
 from harness import wait_for
+from servers import Postgres
 from setting import Setting
 
 MASK = {"transforms": "drop", "transforms.drop.type": "org.apache.kafka.connect.transforms.ReplaceField$Value",
@@ -85,7 +86,39 @@ def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
     it.expect("truncated", 4, {"b": {}})
 
 
+def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None:
+    """The documents of truncated rows stayed, while both connectors ran."""
+    topic = "mall.public.goods"
+    keys = {"behavior.on.null.values": "delete", "value.converter.schemas.enable": True,
+            "key.converter": "org.apache.kafka.connect.json.JsonConverter", "transforms": "row,id",
+            "transforms.row.type": "io.debezium.transforms.ExtractNewRecordState",
+            "transforms.id.type": "org.apache.kafka.connect.transforms.ExtractField$Key", "transforms.id.field": "id"}
+
+    def expect(ids: range) -> None:
+        wait_for(lambda: f"{ids} in {it.worker.status(topic)}",
+                 lambda: it.search.documents(topic) == {str(n): {"id": n} for n in ids}, interval=1)
+
+    with Postgres() as source:
+        source.sql("CREATE TABLE goods (id int PRIMARY KEY); INSERT INTO goods SELECT generate_series(0, 2499)")
+        it.create_topic(topic, 3)
+        it.worker.put("goods-in", source.capture("mall") | {"skipped.operations": "none"})
+        it.start(topic, keys)
+        wait_for("a commit", lambda: it.worker.call("GET", f"/connectors/{topic}/offsets")["offsets"])
+        expect(range(2500))
+
+        source.sql("TRUNCATE goods; INSERT INTO goods SELECT generate_series(0, 1199)")
+        it.wait_for_status(topic, "set repair.delete.enabled=true")
+        expect(range(2500))
+        it.start(topic, keys | {"repair.delete.enabled": True})
+        expect(range(1200))
+
+        source.sql("ALTER TABLE goods ALTER id TYPE int USING id + 600")
+        expect(range(600, 1800))
+        assert not it.lasting_warnings(topic)
+
+
 TESTS = [
+    a_repair_deletes_the_documents_that_its_source_has_lost,
     a_reset_overwrites_the_edits_of_other_clients,
     a_moved_key_keeps_its_newest_record_in_any_order_of_replay,
     an_index_that_is_deleted_while_no_task_runs_is_reported,

@@ -8,6 +8,7 @@ import bson
 from bson import json_util
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import wait_for
+from servers import Postgres, consume
 from setting import PACKAGE, Setting, ids, tolerant, writes
 
 JSON = {"value.converter": "org.apache.kafka.connect.json.JsonConverter"}
@@ -197,7 +198,48 @@ def a_reused_offset_is_reported_and_a_replay_is_not(it: Setting) -> None:
     it.wait_for_lasting("reused", "have replaced different documents")
 
 
-CHECKS = [a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
+def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None:
+    """The documents of truncated rows stayed, while both connectors ran."""
+    topic = "mall.public.goods"
+    keys = JSON | HANDLER | {"key.converter": JSON["value.converter"], "tasks.max": 2}
+    deleting = keys | {"repair.delete.enabled": True, "tasks.max": 1}
+
+    def expect(numbers: range | list[int]) -> None:
+        wait_for(lambda: f"{numbers} in {it.worker.status(topic)}",
+                 lambda: sorted(found["_id"]["id"] for found in it.shop[topic].find()) == list(numbers), interval=1)
+
+    with Postgres() as source:
+        source.sql("CREATE TABLE goods (id int PRIMARY KEY); INSERT INTO goods SELECT generate_series(0, 2499)")
+        it.worker.put("goods-in", source.capture("mall") | {"topic.creation.default.partitions": 4,
+                                                            "topic.creation.default.replication.factor": 1})
+        it.put(topic, keys)
+        expect(range(2500))
+
+        source.sql("TRUNCATE goods; INSERT INTO goods SELECT generate_series(0, 1199)")
+        it.wait_for_status(topic, "set repair.delete.enabled=true")
+        expect(range(2500))
+        it.put(topic, deleting)
+        expect(range(1200))
+
+        # The documents that stay keep ids of the narrower type.
+        source.sql("ALTER TABLE goods ALTER id TYPE bigint USING id + 600")
+        expect(range(600, 1800))
+
+        # A restart does not apply the repair again, and a replay does.
+        wait_for("the receipts", lambda: len(consume(it.broker.bootstrap, "__connect-repairs")) == 4)
+        it.stop(topic)
+        it.shop[topic].insert_one({"_id": {"id": 1800}})
+        it.worker.call("PUT", f"/connectors/{topic}/resume")
+        source.sql("INSERT INTO goods VALUES (1801)")
+        expect(range(600, 1802))
+        it.stop(topic)
+        wait_for("the reset", lambda: it.worker.request("DELETE", f"/connectors/{topic}/offsets").ok)
+        it.worker.call("PUT", f"/connectors/{topic}/resume")
+        expect([*range(600, 1800), 1801])
+
+
+CHECKS = [a_repair_deletes_the_documents_that_its_source_has_lost,
+          a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
           a_truncation_is_reported_and_stops_nothing, a_reused_offset_is_reported_and_a_replay_is_not,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
           tombstones_delete_only_their_document, processors_run_after_the_namespace_is_chosen, envelopes_are_applied]

@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use crate::{Object, Pending, Record, Result, SinkOffsets, SourcePartition};
 
-/// The compacted topic of notices. All groups of workers share it, and its keys are the names of topics.
+/// The compacted topic of notices. All groups of workers share it, and a notice's key is its topic.
 pub const TOPIC: &str = "__connect-repairs";
 /// The header of a truncation that a notice follows, so that dropping it leaves no copy wrong.
 pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
@@ -53,7 +53,7 @@ pub struct Provenance {
 /// A notice, as a sink gets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repair {
-    /// Differs from that of the topic's other notices. It is not negative.
+    /// Differs from that of the topic's other notices.
     pub id: i64,
     /// The topic that the sink reads.
     pub topic: String,
@@ -83,6 +83,46 @@ pub trait Rewritten {
 
     /// Whether some of the records so far were deleted, or could not be converted.
     fn has_gaps(&self) -> bool;
+}
+
+/// A target that has a document for each key, and no transactions. The worker applies its repairs.
+///
+/// Topics are named as after the sink's transforms.
+pub trait DocumentStore {
+    /// The name of a topic's index or collection; `None` if it is to keep its documents.
+    fn target(&self, topic: &str) -> Result<Option<String>>;
+
+    /// Whether the operator has allowed repairs to delete there.
+    fn may_delete(&self, topic: &str) -> bool;
+
+    /// What a record writes in `target`.
+    fn identify(&self, record: &Record, target: &str) -> Identity;
+
+    /// The first documents, or those after the last of the previous call. There are none at the end.
+    fn list<'a>(&'a mut self, topic: &'a str, after: Option<&'a Document>) -> Pending<'a, Result<Vec<Document>>>;
+
+    /// Deletes documents of the last list.
+    fn delete<'a>(&'a mut self, topic: &'a str, documents: &'a [Document]) -> Pending<'a, Result<()>>;
+}
+
+/// The document that a record writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Identity {
+    /// It writes none.
+    Nothing,
+    /// The one with this [`Document::id`].
+    Id(Vec<u8>),
+    /// It is found by something other than its id, or is in another target.
+    Unknown,
+}
+
+/// A document of a [`DocumentStore`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Document {
+    /// Its id, in a form that is equal for ids which the target takes for equal.
+    pub id: Vec<u8>,
+    /// Whatever the store needs to delete it.
+    pub address: Vec<u8>,
 }
 
 /// Whether a record has the [`ANNOUNCED_HEADER`].

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::TopicPartition;
 
-use crate::repair::{Progress, Repair, Rewritten};
+use crate::repair::{DocumentStore, Progress, Repair, Rewritten};
 use crate::{Error, Origin, Pending, Record, Result};
 
 /// For each partition, the offset of the next record to process.
@@ -75,6 +75,11 @@ pub trait Sink {
     /// Whether its target is a copy that has to lose the rows which a [repair](crate::repair) does not write again.
     fn follows_repairs(&self) -> bool {
         false
+    }
+
+    /// Its target, if the worker is to apply repairs there in place of [`repair`](Self::repair).
+    fn documents(&mut self) -> Option<&mut dyn DocumentStore> {
+        None
     }
 
     /// Works for about a second on a repair of a topic whose partition 0 it has. Each run of the task gets the topic's

@@ -102,13 +102,19 @@ impl Admin {
         self.retry(attempt).await
     }
 
-    /// The offset of each partition at [`offsets::EARLIEST`] or [`offsets::LATEST`]. Open transactions count.
-    pub async fn list_offsets(&self, topic: &str, layout: Layout, timestamp: i64) -> Result<SinkOffsets> {
+    /// The offset of each partition at [`offsets::EARLIEST`] or [`offsets::LATEST`].
+    pub async fn list_offsets(
+        &self,
+        topic: &str,
+        layout: Layout,
+        timestamp: i64,
+        isolation: Isolation,
+    ) -> Result<SinkOffsets> {
         let mut listed = SinkOffsets::new();
         for index in (0..).take(layout.partitions) {
             let partition = TopicPartition::new(topic, PartitionIndex(index));
             let attempt = async || {
-                let request = offsets::list([(topic, vec![offsets::at(index, timestamp)])], Isolation::ReadUncommitted);
+                let request = offsets::list([(topic, vec![offsets::at(index, timestamp)])], isolation);
                 let response = self.session.call(Target::Leader(partition.clone()), request).await?;
                 let (_, row) = offsets::rows(&response).next().ok_or_else(|| Error::unavailable("it is not listed"))?;
                 check(row.error_code, None).map(|()| row.offset)

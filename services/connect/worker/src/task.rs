@@ -2,6 +2,7 @@
 
 mod dead_letters;
 mod notice;
+mod prune;
 mod repairs;
 mod rewind;
 mod rewritten;

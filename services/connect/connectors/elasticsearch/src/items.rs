@@ -56,7 +56,10 @@ pub(crate) fn id(record: &Record, origin: &Origin, position: &Position, settings
     if settings.ignored_keys.contains(&record.topic) {
         return Ok(position.generated_id(origin));
     }
+    key_id(record)
+}
 
+pub(crate) fn key_id(record: &Record) -> Result<String> {
     let cause = match &record.key.value {
         Value::String(key) if key.contains(char::REPLACEMENT_CHARACTER) => {
             return Err(Error::data("the key has U+FFFD, which replaces invalid text, so other keys may get its id")

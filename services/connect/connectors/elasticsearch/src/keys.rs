@@ -91,6 +91,11 @@ pub(crate) const KEYS: &[Key] = &[
          stream's timestamp field. A document without a timestamp gets the record's.",
     ),
     Key::new("data.streams.existing.index.template.name", TEXT, "The index template to create if none matches."),
+    Key::new(
+        "repair.delete.enabled",
+        Boolean,
+        "Whether a repair deletes the documents that it has not written again. Unless it is set, they stop the task.",
+    ),
     Key::new("positions.index", TEXT, "The index in which tasks record how far they have written each partition.")
         .default("highwater-connect-positions"),
     Key::ignored("type.name", "Elasticsearch 7 and OpenSearch have no mapping types."),

@@ -14,6 +14,7 @@ mod document;
 mod indices;
 mod items;
 mod keys;
+mod listing;
 mod mapping;
 mod positions;
 mod samples;

@@ -34,6 +34,8 @@ pub(crate) struct Settings {
     pub is_upsert: bool,
     pub version_header: Option<String>,
     pub tombstones: Tombstones,
+    /// Whether a repair deletes documents, if the configuration says so.
+    pub repair_deletes: Option<bool>,
     pub on_invalid: Behavior,
     pub on_malformed: Behavior,
     pub on_conflict: Behavior,
@@ -96,6 +98,7 @@ impl Settings {
             is_upsert,
             version_header: given(config, "external.version.header").map(str::to_owned),
             tombstones: tombstones(config, vendor),
+            repair_deletes: repair_deletes(config),
             on_invalid: behavior(config, if config.boolean("drop.invalid.message") { "warn" } else { "fail" }),
             on_malformed: behavior(config, config.string("behavior.on.malformed.documents")),
             on_conflict: behavior(config, config.string("behavior.on.version.conflict")),
@@ -198,6 +201,12 @@ fn tombstones(config: &Config, vendor: Vendor) -> Tombstones {
         (Some("ignore"), _) | (None, Vendor::Aiven) => Tombstones::Ignore,
         (Some(_), _) | (None, Vendor::Confluent) => Tombstones::Reject,
     }
+}
+
+/// A sink that is told to ignore tombstones keeps old documents on purpose.
+fn repair_deletes(config: &Config) -> Option<bool> {
+    let given = config.is_set("repair.delete.enabled").then(|| config.boolean("repair.delete.enabled"));
+    given.or((config.optional("behavior.on.null.values") == Some("ignore")).then_some(false))
 }
 
 fn behavior(config: &Config, choice: &str) -> Behavior {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use highwater_connect_api::repair::{self, Document, DocumentStore, Identity};
 use highwater_connect_api::{
     Backlog, Context, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink,
     SinkBatch, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
@@ -14,8 +15,9 @@ use crate::delivery::{BatchDelivery, Failure};
 use crate::document::DocumentWriter;
 use crate::indices::{self, Indices};
 use crate::items;
+use crate::listing::{self, Listing};
 use crate::positions::Positions;
-use crate::settings::{Behavior, Settings, Tombstones};
+use crate::settings::{Behavior, Settings, Tombstones, TopicSet};
 
 /// The longest wait for the rest of an interrupted batch, which a truncated log may no longer have.
 const HOLD_MAX: Duration = Duration::from_secs(10);
@@ -28,6 +30,7 @@ pub(crate) struct SearchSink {
     positions: Positions,
     indices: Indices,
     documents: DocumentWriter,
+    listing: Listing,
     warnings: Warnings,
     /// The records that wait for the rest of an interrupted batch.
     held: SinkBatch,
@@ -47,6 +50,7 @@ impl SearchSink {
 
         Ok(Self {
             documents: DocumentWriter::new(settings.has_compact_maps),
+            listing: Listing::default(),
             settings,
             cluster,
             positions,
@@ -120,7 +124,9 @@ impl SearchSink {
             return Ok(None);
         }
         if items::is_truncation(record, &self.settings) {
-            self.warn_of_truncation(&record.topic)?;
+            if !repair::is_announced(record) {
+                self.warn_of_truncation(&record.topic)?;
+            }
             return Ok(None);
         }
 
@@ -148,7 +154,7 @@ impl SearchSink {
         Ok(Some(Item { origin, target, id, action, version, document }))
     }
 
-    /// A truncation is not applied: an index may hold several tables, and other partitions may be ahead of the event.
+    /// Without a repair, a truncation is not applied: an index may hold several tables, and other partitions may be ahead of the event.
     fn warn_of_truncation(&self, topic: &str) -> Result<()> {
         let message = format!(
             "The table of {topic} was truncated, and the index {} keeps its rows as extra documents. Once the sink has \
@@ -236,6 +242,15 @@ impl Sink for SearchSink {
             .collect()
     }
 
+    fn follows_repairs(&self) -> bool {
+        let Settings { repair_deletes, data_stream, ignored_keys, .. } = &self.settings;
+        *repair_deletes != Some(false) && data_stream.is_none() && !matches!(ignored_keys, TopicSet::All)
+    }
+
+    fn documents(&mut self) -> Option<&mut dyn DocumentStore> {
+        Some(self)
+    }
+
     fn close(&mut self, partitions: &[TopicPartition]) {
         self.held.records.retain(|record| !partitions.contains(&origin_of(record).partition));
         self.held.ends.retain(|partition, _| !partitions.contains(partition));
@@ -243,6 +258,36 @@ impl Sink for SearchSink {
         self.deferred.retain(|item| !partitions.contains(&item.origin.partition));
         self.durable.retain(|partition, _| !partitions.contains(partition));
         self.positions.close(partitions);
+    }
+}
+
+impl DocumentStore for SearchSink {
+    fn target(&self, topic: &str) -> Result<Option<String>> {
+        (!self.settings.ignored_keys.contains(topic)).then(|| self.settings.target_of(topic)).transpose()
+    }
+
+    fn may_delete(&self, _topic: &str) -> bool {
+        self.settings.repair_deletes == Some(true)
+    }
+
+    fn identify(&self, record: &Record, target: &str) -> Identity {
+        match items::key_id(record) {
+            Ok(_) if record.value.is_null() => Identity::Nothing,
+            Ok(id) if self.settings.target_of(&record.topic).is_ok_and(|own| own == target) => Identity::Id(id.into()),
+            Ok(_) => Identity::Unknown,
+            Err(_) => Identity::Nothing,
+        }
+    }
+
+    fn list<'a>(&'a mut self, topic: &'a str, after: Option<&'a Document>) -> Pending<'a, Result<Vec<Document>>> {
+        Box::pin(async move {
+            let target = self.settings.target_of(topic)?;
+            self.listing.next(&mut self.cluster, &target, after.is_some()).await
+        })
+    }
+
+    fn delete<'a>(&'a mut self, _topic: &'a str, documents: &'a [Document]) -> Pending<'a, Result<()>> {
+        Box::pin(listing::delete(&mut self.cluster, documents))
     }
 }
 

@@ -67,6 +67,11 @@ pub(crate) const KEYS: &[Key] = &[
         .default("false"),
     Key::new("unavailable.value.placeholder", TEXT, "A field with this value keeps its stored value. Empty for none.")
         .default("__debezium_unavailable_value"),
+    Key::new(
+        "repair.delete.enabled",
+        Boolean,
+        "Whether a repair deletes the documents that it has not written again. Unless it is set, they stop the task.",
+    ),
     Key::new("max.batch.size", COUNT, "The most records in one command, up to 1000. 0 means 1000.").default("0"),
     Key::new("rate.limiting.every.n", COUNT, "The number of commands after which a task pauses.").default("0"),
     Key::new("rate.limiting.timeout", COUNT, "Milliseconds for which it pauses.").default("0"),

@@ -11,6 +11,7 @@ mod extended_json;
 mod id;
 mod identities;
 mod keys;
+mod listing;
 mod model;
 mod namespace;
 mod primary;

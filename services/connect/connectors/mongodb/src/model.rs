@@ -60,6 +60,14 @@ impl Model {
         }
     }
 
+    /// Whether documents stand for rows, and are deleted with them.
+    pub(crate) fn mirrors_rows(&self) -> bool {
+        match self {
+            Self::Documents(strategies) => strategies.tombstones.is_some(),
+            Self::Changes(_) => true,
+        }
+    }
+
     /// The statement for a record; `None` if the record changes no document.
     pub(crate) fn statement(&self, record: &Record, documents: Documents) -> Result<Option<Statement>> {
         match self {

@@ -78,6 +78,12 @@ impl NamespaceMapper {
         Ok(Namespace { database: database.to_owned(), collection: collection.to_owned() })
     }
 
+    /// The namespace of the records in which no field names one.
+    pub(crate) fn default_of(&self, topic: &str) -> Namespace {
+        let collection = self.collection.as_deref().unwrap_or(topic);
+        Namespace { database: self.database.clone(), collection: collection.to_owned() }
+    }
+
     fn name_in<'a>(&self, field: Option<&FieldPath>, documents: &'a Documents) -> Result<Option<&'a str>> {
         let Some(FieldPath { part, path }) = field else { return Ok(None) };
         let name = documents.optional(*part)?.and_then(|document| find(document, path)).and_then(Bson::as_str);

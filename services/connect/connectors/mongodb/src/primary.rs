@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind, Warnings};
 use mongodb::Client;
 use mongodb::bson::raw::cstr;
-use mongodb::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, rawdoc};
+use mongodb::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, doc, rawdoc};
 use mongodb::options::{ClientOptions, ServerAddress};
 
 use crate::id::ID;
@@ -21,6 +21,7 @@ use crate::uri::Deployment;
 
 /// The most servers that one search tries. A replica set has at most 50 members.
 const CANDIDATES_MAX: usize = 100;
+const PAGE_SIZE: i32 = 1000;
 const FIND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection to a standalone server, the primary of a replica set, or a `mongos`.
@@ -135,6 +136,27 @@ impl Primary {
              a new collection from its start, and restore this one from a backup."
         );
         self.warnings.raise_lasting(WarningKind::Other, &namespace.to_string(), message);
+    }
+
+    /// The next ids in the order of their index, which spans all types.
+    pub(crate) async fn ids_after(&self, namespace: &Namespace, after: Option<Bson>) -> Result<Vec<Bson>> {
+        let mut command = doc! {
+            "find": namespace.collection.as_str(),
+            "hint": { ID: 1 },
+            "sort": { ID: 1 },
+            "projection": { ID: 1 },
+            "batchSize": PAGE_SIZE,
+            "singleBatch": true,
+        };
+        if let Some(id) = &after {
+            command.insert("min", doc! { ID: id });
+        }
+
+        let command = (&command).try_into().map_err(Error::failed)?;
+        let response = self.server.run(&namespace.database, command, self.timeout).await?;
+        let batch = response.get_document("cursor").and_then(|cursor| cursor.get_array("firstBatch"));
+        let ids = batch.map_err(Error::failed)?.iter().filter_map(|document| document.as_document()?.get(ID));
+        Ok(ids.filter(|id| Some(*id) != after.as_ref()).cloned().collect())
     }
 
     /// The least and the greatest `_id` of a BSON type. There are none for a user who may only write.

@@ -26,6 +26,8 @@ pub(crate) struct Settings {
 pub(crate) struct TopicSettings {
     mapper: NamespaceMapper,
     model: Model,
+    /// Whether a repair deletes documents, if the configuration says so.
+    pub repair_deletes: Option<bool>,
     pub statements_max: usize,
     pub tolerance: Tolerance,
     /// The task pauses for `pause` after this many commands; never if it is 0.
@@ -76,6 +78,10 @@ impl Settings {
         }
     }
 
+    pub(crate) fn follows_repairs(&self) -> bool {
+        self.common.iter().chain(self.overridden.values()).any(TopicSettings::follows_repairs)
+    }
+
     /// The settings for a topic, by its name after the transforms.
     pub(crate) fn of(&self, topic: &str) -> Checked<&TopicSettings> {
         match self.overridden.get(topic) {
@@ -94,11 +100,21 @@ impl TopicSettings {
         Ok(Self {
             mapper: NamespaceMapper::new(config)?,
             model: Model::new(config)?,
+            repair_deletes: config.is_set("repair.delete.enabled").then(|| config.boolean("repair.delete.enabled")),
             statements_max,
             tolerance: Tolerance::new(config),
             commands_per_pause: config.integer("rate.limiting.every.n"),
             pause: Duration::from_millis(config.integer("rate.limiting.timeout")),
         })
+    }
+
+    pub(crate) fn follows_repairs(&self) -> bool {
+        self.repair_deletes.unwrap_or(self.model.mirrors_rows())
+    }
+
+    /// The collection that the repairs of a topic concern.
+    pub(crate) fn namespace(&self, topic: &str) -> Namespace {
+        self.mapper.default_of(topic)
     }
 
     pub(crate) fn has_envelopes(&self) -> bool {

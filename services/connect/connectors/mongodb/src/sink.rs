@@ -7,19 +7,21 @@
 
 use std::collections::BTreeMap;
 
+use highwater_connect_api::repair::{self, Document, DocumentStore, Identity};
 use highwater_connect_api::{
-    Context, Error, ErrorKind, Flush, Origin, Pending, Rejections, Result, Sink, SinkBatch, SinkOffsets,
+    Context, Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
     TopicPartition, WarningKind,
 };
 use highwater_connect_net::warn_while_stalled;
 
 use crate::id::origin;
 use crate::identities::Identities;
+use crate::listing;
 use crate::namespace::Namespace;
 use crate::primary::Primary;
 use crate::response::Stop;
 use crate::settings::{Effect, Settings, Tolerance, TopicSettings};
-use crate::statement::Statement;
+use crate::statement::{Command, Filter, Statement};
 
 /// The most bytes in a command with several statements.
 const RUN_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -65,6 +67,7 @@ impl MongoSink {
             let settings = self.settings.of(&record.topic)?;
             match settings.translate(record) {
                 Ok(Effect::Nothing) => {}
+                Ok(Effect::Truncation) if repair::is_announced(record) => {}
                 Ok(Effect::Truncation) => {
                     self.writer.maybe_write(run.take(), rejections).await?;
                     self.writer.skip_truncation(&record.topic, origin(record));
@@ -112,8 +115,59 @@ impl Sink for MongoSink {
         Box::pin(async move { self.maybe_fail().map(|()| std::mem::take(&mut self.writer.done)) })
     }
 
+    fn follows_repairs(&self) -> bool {
+        self.settings.follows_repairs()
+    }
+
+    fn documents(&mut self) -> Option<&mut dyn DocumentStore> {
+        Some(self)
+    }
+
     fn close(&mut self, partitions: &[TopicPartition]) {
         self.writer.done.retain(|partition, _| !partitions.contains(partition));
+    }
+}
+
+impl DocumentStore for MongoSink {
+    fn target(&self, topic: &str) -> Result<Option<String>> {
+        let settings = self.settings.of(topic)?;
+        Ok(settings.follows_repairs().then(|| settings.namespace(topic).to_string()))
+    }
+
+    fn may_delete(&self, topic: &str) -> bool {
+        self.settings.of(topic).is_ok_and(|settings| settings.repair_deletes == Some(true))
+    }
+
+    fn identify(&self, record: &Record, target: &str) -> Identity {
+        let effect = self.settings.of(&record.topic).ok().and_then(|settings| settings.translate(record).ok());
+        match effect {
+            Some(Effect::Write(_, statement)) if statement.command == Command::Delete => Identity::Nothing,
+            Some(Effect::Write(namespace, statement)) => {
+                let id = listing::written_id(&statement).filter(|_| namespace.to_string() == target);
+                id.map_or(Identity::Unknown, Identity::Id)
+            }
+            Some(Effect::Nothing | Effect::Truncation) | None => Identity::Nothing,
+        }
+    }
+
+    fn list<'a>(&'a mut self, topic: &'a str, after: Option<&'a Document>) -> Pending<'a, Result<Vec<Document>>> {
+        Box::pin(async move {
+            let namespace = self.settings.of(topic)?.namespace(topic);
+            let ids = self.writer.primary.ids_after(&namespace, after.map(listing::stored_id).transpose()?).await;
+            ids.map_err(|error| error.about(&namespace))?.iter().map(listing::listed).collect()
+        })
+    }
+
+    fn delete<'a>(&'a mut self, topic: &'a str, documents: &'a [Document]) -> Pending<'a, Result<()>> {
+        Box::pin(async move {
+            let namespace = self.settings.of(topic)?.namespace(topic);
+            let delete = |document| Statement::delete(Filter::by_id(listing::stored_id(document)?)?);
+            let statements = documents.iter().map(delete).collect::<Result<Vec<_>>>()?;
+            match self.writer.primary.write(&namespace, &statements).await? {
+                Some(Stop { error, .. }) => Err(error.about(&namespace)),
+                None => Ok(()),
+            }
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use highwater_client_machine::OutgoingRecord;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_connect_api::repair::{self, Provenance};
 use highwater_connect_api::{Object, Result};
+use highwater_wire::Isolation;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -36,7 +37,8 @@ impl Begin {
     /// The present end of a topic.
     pub async fn find(admin: &Admin, topic: &str) -> Result<Self> {
         let Some(layout) = admin.layout(topic).await? else { return Ok(Self::default()) };
-        let begins = admin.list_offsets(topic, layout, LATEST).await?.into_values().collect();
+        let begins =
+            admin.list_offsets(topic, layout, LATEST, Isolation::ReadUncommitted).await?.into_values().collect();
         Ok(Self { topic_id: Some(layout.id.to_string()), begins })
     }
 
@@ -61,14 +63,19 @@ impl Notice {
     }
 
     pub fn record(&self, topic: &str) -> OutgoingRecord {
-        OutgoingRecord {
-            topic: Arc::from(repair::TOPIC),
-            partition: Some(PartitionIndex(0)),
-            timestamp: None,
-            key: Some(topic.to_owned().into()),
-            value: Some(json!(self).to_string().into()),
-            headers: Vec::new(),
-        }
+        record(topic.to_owned(), Some(json!(self).to_string()))
+    }
+}
+
+/// A record for [`repair::TOPIC`].
+pub(super) fn record(key: String, value: Option<String>) -> OutgoingRecord {
+    OutgoingRecord {
+        topic: Arc::from(repair::TOPIC),
+        partition: Some(PartitionIndex(0)),
+        timestamp: None,
+        key: Some(key.into()),
+        value: value.map(Into::into),
+        headers: Vec::new(),
     }
 }
 

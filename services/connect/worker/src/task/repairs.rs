@@ -1,6 +1,8 @@
 //! Hands the notices of [repairs](highwater_connect_api::repair) to a sink, for the topics whose partition 0 it has.
 //!
-//! A notice that is waiting or being applied is not replaced by a newer one, so frequent repairs cannot starve a sink.
+//! * A notice that is waiting or being applied is not replaced by a newer one, so frequent repairs cannot starve a sink.
+//! * A target of documents cannot store that a repair is applied. A *receipt* beside the notices does, until the sink
+//!   is moved back to records that precede the repair.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,15 +11,17 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{Event, Operation, Position, TopicPartition};
-use highwater_connect_api::repair::{self, Progress, Provenance, Repair};
-use highwater_connect_api::{ErrorKind, Result, Sink, WarningKind};
-use highwater_wire::records;
+use highwater_connect_api::repair::{self, DocumentStore, Progress, Provenance, Repair};
+use highwater_connect_api::{ErrorKind, Result, Sink, SinkOffsets, WarningKind};
+use highwater_wire::{Isolation, records};
 
 use super::Run;
-use super::notice::Notice;
+use super::notice::{self, Notice};
+use super::prune::{Prune, Pruner};
 use super::rewritten::{Cursor, Rereader, open_session};
 use crate::admin::Admin;
 use crate::pipeline::Pipeline;
+use crate::recipe::Role;
 use crate::session::Session;
 use crate::waiting::timeout;
 
@@ -29,92 +33,155 @@ const DENIED_INTERVAL: Duration = Duration::from_secs(60);
 const TURN_MAX: Duration = Duration::from_secs(1);
 
 /// The repairs of one sink task.
-#[derive(Default)]
-pub(super) struct Repairs {
-    /// The topics whose partition 0 the task has, each with its newest notice unless that is taken up.
-    topics: BTreeMap<String, Option<Notice>>,
+pub(super) struct Repairs<'a> {
+    run: &'a Run,
+    admin: Admin,
+    /// The task's partitions, each with the group's offset at its assignment.
+    assigned: SinkOffsets,
+    /// The topics whose partition 0 the task has.
+    topics: BTreeMap<String, Topic>,
     /// Reads the notices, once their topic exists.
     session: Option<Session>,
     /// Whether the session has reached the end, so that no notice is long outdated.
     is_current: bool,
     next_search: Option<Instant>,
     /// Only the first has read any records.
-    pending: VecDeque<(Repair, Cursor)>,
+    pending: VecDeque<Job>,
 }
 
-impl Repairs {
-    pub fn open(&mut self, partitions: &[TopicPartition]) {
+#[derive(Default)]
+struct Topic {
+    /// The newest notice, unless it is taken up.
+    notice: Option<Notice>,
+    /// The id in the sink's receipt.
+    receipt: Option<i64>,
+    /// The id of the last notice that was taken up.
+    taken: Option<i64>,
+}
+
+struct Job {
+    repair: Repair,
+    cursor: Cursor,
+    prune: Prune,
+}
+
+impl<'a> Repairs<'a> {
+    pub fn new(run: &'a Run, admin: Admin) -> Self {
+        Self {
+            run,
+            admin,
+            assigned: SinkOffsets::new(),
+            topics: BTreeMap::new(),
+            session: None,
+            is_current: false,
+            next_search: None,
+            pending: VecDeque::new(),
+        }
+    }
+
+    pub fn open(&mut self, partitions: &[TopicPartition], committed: &SinkOffsets) {
+        for partition in partitions {
+            self.assigned.insert(partition.clone(), committed.get(partition).copied().unwrap_or(0));
+        }
         for topic in first_partitions(partitions) {
-            self.topics.insert(topic.clone(), None);
+            self.topics.insert(topic.clone(), Topic::default());
             // The session has passed over this topic's notices.
             self.session = None;
         }
     }
 
     pub fn close(&mut self, partitions: &[TopicPartition]) {
+        self.assigned.retain(|partition, _| !partitions.contains(partition));
         for topic in first_partitions(partitions) {
             self.topics.remove(topic);
-            self.pending.retain(|(repair, _)| repair.topic != *topic);
+            self.pending.retain(|job| job.repair.topic != *topic);
         }
     }
 
     /// Takes the new notices, and lets the sink work on them for about a second.
-    pub async fn advance(
-        &mut self,
-        run: &Run,
-        admin: &Admin,
-        pipeline: &mut Pipeline,
-        sink: &mut dyn Sink,
-    ) -> Result<()> {
-        self.maybe_subscribe(run, admin).await?;
+    pub async fn advance(&mut self, pipeline: &mut Pipeline, sink: &mut dyn Sink) -> Result<()> {
+        self.maybe_subscribe().await?;
         self.receive();
 
-        let deadline = run.host.now().mono + TURN_MAX;
-        while run.host.now().mono < deadline
+        let host = &*self.run.host;
+        let deadline = host.now().mono + TURN_MAX;
+        while host.now().mono < deadline
             && let Some((topic, notice)) = self.take_notice()
         {
-            self.pending.extend(prepare(topic, notice, admin, pipeline).await?);
+            if !self.check_receipt(&topic, &notice).await? {
+                let job = self.prepare(topic, notice, pipeline).await?;
+                self.pending.extend(job);
+            }
         }
 
-        let deadline = run.host.now().mono + TURN_MAX;
+        let deadline = host.now().mono + TURN_MAX;
         for _ in 0..self.pending.len() {
-            let (repair, cursor) = self.pending.front_mut().expect("each turn removes at most one");
-            match sink.repair(repair, &mut Rereader { run, pipeline, cursor }).await? {
-                Progress::Working => break,
-                Progress::Waiting => {
-                    cursor.rewind();
-                    self.pending.rotate_left(1);
+            let mut job = self.pending.pop_front().expect("each turn removes at most one");
+            match self.work(&mut job, pipeline, sink).await? {
+                Progress::Working => {
+                    self.pending.push_front(job);
+                    break;
                 }
-                Progress::Done => drop(self.pending.pop_front()),
+                Progress::Waiting => {
+                    job.cursor.rewind();
+                    self.pending.push_back(job);
+                }
+                Progress::Done => {}
             }
-            if run.host.now().mono >= deadline {
+            if host.now().mono >= deadline {
                 break;
             }
         }
         Ok(())
     }
 
-    async fn maybe_subscribe(&mut self, run: &Run, admin: &Admin) -> Result<()> {
-        let now = run.host.now().mono;
+    async fn work(&self, job: &mut Job, pipeline: &mut Pipeline, sink: &mut dyn Sink) -> Result<Progress> {
+        let Self { run, admin, .. } = self;
+        let Job { repair, cursor, prune } = job;
+        let Some(store) = sink.documents() else {
+            return sink.repair(repair, &mut Rereader { run, pipeline, cursor }).await;
+        };
+
+        let is_shared = self.is_shared(repair, pipeline, store)?;
+        let assigned = self.assigned.keys().filter(|partition| partition.topic == repair.topic).count();
+        let rows = &mut Rereader { run, pipeline, cursor };
+        let progress = prune.advance(Pruner { run, admin, store, repair, rows, assigned, is_shared }).await?;
+        if progress == Progress::Done {
+            self.write_receipt(&repair.topic, Some(repair.id)).await?;
+        }
+        Ok(progress)
+    }
+
+    /// Whether another topic of the task has the target of a repair.
+    fn is_shared(&self, repair: &Repair, pipeline: &mut Pipeline, store: &dyn DocumentStore) -> Result<bool> {
+        let target = store.target(&repair.routed_topic)?;
+        for partition in self.assigned.keys().filter(|partition| partition.topic != repair.topic) {
+            if store.target(&pipeline.route(partition.topic.as_str().into())?).is_ok_and(|other| other == target) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn maybe_subscribe(&mut self) -> Result<()> {
+        let Run { host, recipe, .. } = self.run;
+        let now = host.now().mono;
         if self.session.is_some() || self.topics.is_empty() || self.next_search.is_some_and(|next| now < next) {
             return Ok(());
         }
         self.next_search = Some(now + SEARCH_INTERVAL);
 
-        match timeout(&*run.host, SEARCH_INTERVAL, admin.layout(repair::TOPIC)).await {
-            Some(Ok(None)) => run.recipe.context.warnings.clear(WarningKind::WeakDelivery, repair::TOPIC),
+        let warnings = &recipe.context.warnings;
+        match timeout(&**host, SEARCH_INTERVAL, self.admin.layout(repair::TOPIC)).await {
+            Some(Ok(None)) => warnings.clear(WarningKind::WeakDelivery, repair::TOPIC),
             Some(Ok(Some(_))) => {
-                run.recipe.context.warnings.clear(WarningKind::WeakDelivery, repair::TOPIC);
-                let session = self.session.insert(open_session(run)?);
+                let session = self.session.insert(open_session(self.run)?);
                 let partition = TopicPartition::new(repair::TOPIC, PartitionIndex(0));
                 session.operate(Operation::Assign { partition, from: Position::Earliest });
                 self.is_current = false;
             }
             Some(Err(error)) if error.kind == ErrorKind::Config => {
-                // The sink's topics may have no repairs at all, so this is no reason to stop.
-                let problem =
-                    error.about(format_args!("repairs are not applied, since {} is unreadable", repair::TOPIC));
-                run.recipe.context.warnings.raise(WarningKind::WeakDelivery, repair::TOPIC, problem);
+                self.warn_of_unread_notices(&error.to_string());
                 self.next_search = Some(now + DENIED_INTERVAL);
             }
             Some(Err(_)) | None => {}
@@ -130,17 +197,36 @@ impl Repairs {
                         self.note(record);
                     }
                 }
-                Event::ReachedEnd { .. } => self.is_current = true,
-                Event::ConsumeFailed { .. } => self.session = None,
+                Event::ReachedEnd { .. } => {
+                    self.is_current = true;
+                    self.run.recipe.context.warnings.clear(WarningKind::WeakDelivery, repair::TOPIC);
+                }
+                Event::ConsumeFailed { error, .. } => {
+                    self.warn_of_unread_notices(&error.to_string());
+                    self.session = None;
+                }
                 _ => {}
             }
         }
     }
 
+    /// The sink's topics may have no repairs at all, so this is no reason to stop.
+    fn warn_of_unread_notices(&self, problem: &str) {
+        let message = format!("Repairs are not applied, since the topic {} is unreadable: {problem}", repair::TOPIC);
+        self.run.recipe.context.warnings.raise(WarningKind::WeakDelivery, repair::TOPIC, message);
+    }
+
     fn note(&mut self, record: &records::Record) {
-        let topic = record.key.as_ref().and_then(|key| str::from_utf8(key).ok());
-        if let Some(newest) = topic.and_then(|topic| self.topics.get_mut(topic)) {
-            *newest = record.value.as_ref().and_then(|value| serde_json::from_slice(value).ok());
+        let key = record.key.as_ref().and_then(|key| str::from_utf8(key).ok()).unwrap_or_default();
+        let name = key.split(' ').next().unwrap_or_default();
+        let is_receipt = key != name && key == self.receipt_key(name);
+        let Some(topic) = self.topics.get_mut(name) else { return };
+
+        let value = record.value.as_deref().unwrap_or_default();
+        if key == name {
+            topic.notice = serde_json::from_slice(value).ok().filter(|notice: &Notice| topic.taken != Some(notice.id));
+        } else if is_receipt {
+            topic.receipt = serde_json::from_slice(value).ok();
         }
     }
 
@@ -149,32 +235,56 @@ impl Repairs {
             return None;
         }
 
-        let is_pending = |topic: &String| self.pending.iter().any(|(repair, _)| repair.topic == *topic);
-        let (topic, newest) = self.topics.iter_mut().find(|(topic, newest)| newest.is_some() && !is_pending(topic))?;
-        Some((topic.clone(), newest.take()?))
+        let is_pending = |name: &String| self.pending.iter().any(|job| job.repair.topic == *name);
+        let (name, topic) = self.topics.iter_mut().find(|(name, topic)| topic.notice.is_some() && !is_pending(name))?;
+        let notice = topic.notice.take()?;
+        topic.taken = Some(notice.id);
+        Some((name.clone(), notice))
+    }
+
+    /// Whether a receipt says that the notice is applied. One that a replay has outdated is deleted.
+    async fn check_receipt(&self, topic: &str, notice: &Notice) -> Result<bool> {
+        if self.topics[topic].receipt != Some(notice.id) {
+            return Ok(false);
+        }
+
+        let mut begins = (0..).map(|index| TopicPartition::new(topic, PartitionIndex(index))).zip(&notice.begin.begins);
+        let is_replayed = begins.any(|(partition, begin)| self.assigned.get(&partition).is_some_and(|own| own < begin));
+        if is_replayed {
+            self.write_receipt(topic, None).await?;
+        }
+        Ok(!is_replayed)
+    }
+
+    async fn write_receipt(&self, topic: &str, id: Option<i64>) -> Result<()> {
+        let producer = self.run.recipe.session(&self.run.host, Role::Producer, &[])?.producer(None);
+        let record = notice::record(self.receipt_key(topic), id.map(|id| id.to_string()));
+        producer.produce(vec![record]).await.map(drop).map_err(|error| error.about(repair::TOPIC))
+    }
+
+    /// No topic has a space in its name, so this is no key of a notice.
+    fn receipt_key(&self, topic: &str) -> String {
+        format!("{topic} {}", self.run.recipe.group().group)
+    }
+
+    /// `None` if the notice is for an earlier topic of this name.
+    async fn prepare(&self, topic: String, notice: Notice, pipeline: &mut Pipeline) -> Result<Option<Job>> {
+        let Notice { id, begin, source, doubt } = notice;
+        let layout = self.admin.layout(&topic).await?.filter(|layout| begin.topic_id == Some(layout.id.to_string()));
+        let Some(layout) = layout else { return Ok(None) };
+
+        let starts = self.admin.list_offsets(&topic, layout, EARLIEST, Isolation::ReadUncommitted).await?;
+        let mut ends = self.admin.list_offsets(&topic, layout, LATEST, Isolation::ReadUncommitted).await?;
+        ends.retain(|partition, end| starts.get(partition) != Some(end));
+
+        let filter = pipeline.has_filter().then(|| "a filter of the sink may drop rows".to_owned());
+        let provenance = Provenance { source, doubt: doubt.or(filter) };
+        let routed_topic = pipeline.route(topic.as_str().into())?;
+        let repair = Repair { id, topic, routed_topic, provenance, ends };
+        Ok(Some(Job { repair, cursor: Cursor::new(begin.begins), prune: Prune::default() }))
     }
 }
 
 fn first_partitions(partitions: &[TopicPartition]) -> impl Iterator<Item = &String> {
     partitions.iter().filter(|partition| partition.index.0 == 0).map(|partition| &partition.topic)
-}
-
-/// `None` if the notice is for an earlier topic of this name.
-async fn prepare(
-    topic: String,
-    Notice { id, begin, source, doubt }: Notice,
-    admin: &Admin,
-    pipeline: &mut Pipeline,
-) -> Result<Option<(Repair, Cursor)>> {
-    let layout = admin.layout(&topic).await?;
-    let Some(layout) = layout.filter(|layout| begin.topic_id == Some(layout.id.to_string())) else { return Ok(None) };
-
-    let starts = admin.list_offsets(&topic, layout, EARLIEST).await?;
-    let mut ends = admin.list_offsets(&topic, layout, LATEST).await?;
-    ends.retain(|partition, end| starts.get(partition) != Some(end));
-
-    let filter = pipeline.has_filter().then(|| "a filter of the sink may drop rows".to_owned());
-    let provenance = Provenance { source, doubt: doubt.or(filter) };
-    let routed_topic = pipeline.route(topic.as_str().into())?;
-    Ok(Some((Repair { id: id & i64::MAX, topic, routed_topic, provenance, ends }, Cursor::new(begin.begins))))
 }

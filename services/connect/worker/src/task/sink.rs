@@ -46,7 +46,7 @@ struct Reader<'a> {
     sink: Box<dyn Sink>,
     pipeline: Pipeline,
     dead_letters: DeadLetters<'a>,
-    repairs: Repairs,
+    repairs: Repairs<'a>,
     partitions: BTreeMap<TopicPartition, Partition>,
     batch: SinkBatch,
     /// The consumed records that `batch` covers, including those that were dropped.
@@ -122,11 +122,11 @@ async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Res
     let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|text| text.trim().parse().ok());
     Ok(Reader {
         run,
+        repairs: Repairs::new(run, Admin { host: Rc::clone(&run.host), session: session.clone() }),
         session,
         sink,
         pipeline: Pipeline::new(recipe)?,
         dead_letters,
-        repairs: Repairs::default(),
         partitions: BTreeMap::new(),
         batch: SinkBatch::default(),
         consumed: 0,
@@ -147,7 +147,7 @@ impl Reader<'_> {
                 () = host.sleep_until(flush_at) => {
                     self.put().await?;
                     self.flush(Flush::Due).await?;
-                    self.repairs.advance(self.run, &self.admin(), &mut self.pipeline, &mut *self.sink).await?;
+                    self.repairs.advance(&mut self.pipeline, &mut *self.sink).await?;
                     flush_at = host.now().mono + FLUSH_INTERVAL;
                 }
                 event = self.session.next() => self.handle_event(event).await?,
@@ -196,7 +196,7 @@ impl Reader<'_> {
         }
 
         if self.sink.follows_repairs() {
-            self.repairs.open(&partitions);
+            self.repairs.open(&partitions, &committed);
         }
 
         let reset = self.run.recipe.offset_reset()?.unwrap_or(Position::Earliest);
