@@ -16,7 +16,7 @@ class BinlogRun(Run):
     def __init__(self, source: str, database: Binlog, pooler: PgBouncer, worker: Worker, seed: int) -> None:
         super().__init__(source, seed, f"app{seed}", ["t"], pooler, worker)
         self.scenario = BinlogScenario(seed)
-        self.maintenance = BinlogMaintenance(seed, self.skips_truncations, source == "mariadb")
+        self.maintenance = BinlogMaintenance(seed, source == "mariadb")
         self.capture_keys |= database.capture(self.name) | {
             "database.include.list": self.schema, "database.user": self.name, "database.ssl.mode": "disabled",
             "table.include.list": rf"{self.schema}\.(t|_accounts_.*|{'|'.join(TABLES)})"}

@@ -1,6 +1,5 @@
 """What an application of MySQL or MariaDB does in one run. It depends on nothing but the seed."""
 
-import re
 from random import Random
 
 from scenario import Column
@@ -45,8 +44,6 @@ class BinlogScenario:
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
-        self.may_need_snapshot: set[str] = set()
-        self.truncated: set[str] = set()
         self.last_number = 0
         others = [Column(name, self.random.choice(list(SAMPLES))) for name in NAMES[:4]]
         self.columns = [Column("id", "INT"), Column("code", "INT"), *others]
@@ -100,7 +97,6 @@ class BinlogScenario:
         return f"DELETE FROM t WHERE {self.some_rows()}"
 
     def truncate(self) -> str:
-        self.truncated.add("t")
         return "TRUNCATE t"
 
     def alter(self, table: str = "t") -> str:
@@ -111,9 +107,6 @@ class BinlogScenario:
         """As gh-ost and pt-online-schema-change do, it alters and fills a copy, and then swaps the tables."""
         old_names = {id(column): column.name for column in self.columns}
         alteration = self.alter("_t_new")
-        # The tools copy with INSERT IGNORE, so the connector warns of a new key or order of labels.
-        if re.search("PRIMARY KEY|MODIFY.*ENUM", alteration):
-            self.may_need_snapshot.add("t")
         kept = [column for column in self.columns if id(column) in old_names]
         selected = ", ".join(f"`{old_names[id(column)]}`" for column in kept)
         return (f"CREATE TABLE _t_new LIKE t; {alteration}; "

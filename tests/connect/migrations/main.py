@@ -2,7 +2,7 @@
 
 Each run has a database as its source and a schema as its replica. The sink connects to PostgreSQL through PgBouncer.
 Runs proceed in groups, and the worker is killed when each of a group has reached the step that its seed picks.
-It is killed again during the repairs that the warnings advise.
+It is killed again after the last step, while repairs may run.
 A seed fixes the statements and the faults, but not how far the connectors have got when a fault occurs.
 """
 
@@ -49,7 +49,6 @@ def run_group(runs: list[Run], broker: Broker, worker: Worker) -> None:
         worker.kill()
         worker.start()
         advance(Run.finish)
-        advance(Run.follow_advice)
         worker.kill()
         worker.start()
         advance(Run.await_equality)
@@ -85,7 +84,7 @@ def run_seeds(seeds: range, new_run: Callable[[int], Run], broker: Broker, worke
         run_group(runs, broker, worker)
         done += runs
         print(f"migrations: {len(done)} runs from {runs[0].source_name}, "
-              f"{sum(run.repairs > 0 for run in done)} with a repair, "
+              f"{sum(run.has_needed_operator for run in done)} with an operator, "
               f"failed seeds: {[run.seed for run in done if run.has_failed]}", flush=True)
     return done
 

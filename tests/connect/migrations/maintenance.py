@@ -19,14 +19,12 @@ CHECKSUMS = ("CREATE TABLE percona.checksums (db char(64), tbl char(64), chunk i
 class Maintenance:
     """A subclass has a server's own statements and operations."""
 
-    def __init__(self, seed: int, skips_truncations: bool) -> None:
+    def __init__(self, seed: int) -> None:
         self.random = Random(f"maintenance {seed}")
-        self.skips_truncations = skips_truncations
+        self.writes_nul = False
         self.has_cascade = self.random.random() < 0.4
         self.last_number = FIRST_NUMBER
         self.copies = ["accounts", "entries", "children"]
-        # The tables of which the source may warn.
-        self.may_differ: set[str] = set()
 
     def create_entries(self) -> str:
         raise NotImplementedError
@@ -53,12 +51,9 @@ class Maintenance:
         return f"BEGIN; {'; '.join(transfer(self.last_number))}; COMMIT"
 
     def truncate(self) -> str:
-        if self.skips_truncations:
-            self.may_differ.add("entries")
         return "TRUNCATE entries"
 
     def restore(self) -> str:
-        self.may_differ.add("entries")
         return f"DROP TABLE IF EXISTS entries; {self.create_entries()}; {self.load(fill('entries', range(3, 9)))}"
 
     def load(self, insert: str) -> str:
@@ -71,8 +66,8 @@ class Maintenance:
 class PostgresMaintenance(Maintenance):
     OLD_PARTITION = "CREATE TABLE entries_old PARTITION OF entries FOR VALUES FROM (0) TO (100)"
 
-    def __init__(self, seed: int, skips_truncations: bool, is_via_root: bool) -> None:
-        super().__init__(seed, skips_truncations)
+    def __init__(self, seed: int, is_via_root: bool) -> None:
+        super().__init__(seed)
         self.is_via_root = is_via_root
 
     def create_entries(self) -> str:
@@ -85,7 +80,6 @@ class PostgresMaintenance(Maintenance):
         return [self.remove_partition] if self.is_via_root else []
 
     def remove_partition(self) -> str:
-        self.may_differ.add("entries")
         return self.random.choice(["TRUNCATE entries_old", f"DROP TABLE entries_old; {self.OLD_PARTITION}"])
 
 
@@ -93,15 +87,17 @@ class BinlogMaintenance(Maintenance):
     OLD_PARTITION = "PARTITION old VALUES LESS THAN (100)"
     NEW_PARTITION = "PARTITION recent VALUES LESS THAN MAXVALUE"
 
-    def __init__(self, seed: int, skips_truncations: bool, is_mariadb: bool) -> None:
-        super().__init__(seed, skips_truncations)
+    def __init__(self, seed: int, is_mariadb: bool) -> None:
+        super().__init__(seed)
         self.is_mariadb = is_mariadb
+        self.writes_nul = seed % 10 == 0
 
     def create_entries(self) -> str:
         return f"CREATE TABLE entries ({COLUMNS}) PARTITION BY RANGE (id) ({self.OLD_PARTITION}, {self.NEW_PARTITION})"
 
     def own_operations(self) -> list[Callable[[], str]]:
-        return [self.remove_partition, self.checksum, self.migrate_online, self.use_invisible_key, self.write_nul]
+        usual = [self.remove_partition, self.checksum, self.migrate_online, self.use_invisible_key]
+        return [*usual, self.write_nul] if self.writes_nul else usual
 
     def load(self, insert: str) -> str:
         """As in the output of mysqldump."""
@@ -109,7 +105,6 @@ class BinlogMaintenance(Maintenance):
                 "/*!40000 ALTER TABLE entries ENABLE KEYS */; UNLOCK TABLES")
 
     def remove_partition(self) -> str:
-        self.may_differ.add("entries")
         drop = ("DROP PARTITION old; ALTER TABLE entries REORGANIZE PARTITION recent "
                 f"INTO ({self.OLD_PARTITION}, {self.NEW_PARTITION})")
         return f"ALTER TABLE entries {self.random.choice(['TRUNCATE PARTITION old', drop])}"

@@ -15,12 +15,14 @@ class PostgresRun(Run):
     def __init__(self, seed: int, postgres: Postgres, pooler: PgBouncer, worker: Worker) -> None:
         super().__init__("postgres", seed, "public", RELATIONS, pooler, worker)
         self.scenario = Scenario(seed)
-        self.maintenance = PostgresMaintenance(seed, self.skips_truncations, self.scenario.is_via_root)
+        self.maintenance = PostgresMaintenance(seed, self.scenario.is_via_root)
         tables = ["t", "p" if self.scenario.is_via_root else r"p\d?", *TABLES]
         self.capture_keys |= postgres.capture(self.name) | {
             "database.dbname": self.name, "slot.name": self.name,
             "table.include.list": rf"public\.({'|'.join(tables)})",
             "publish.via.partition.root": self.scenario.is_via_root}
+        if seed % 4 == 2:
+            self.capture_keys["snapshot.mode"] = "when_needed"
 
         postgres.sql(f"CREATE DATABASE {self.name}")
         self.source = pooler.connect(self.name)
@@ -41,13 +43,6 @@ class PostgresRun(Run):
     def disconnect(self) -> None:
         self.source.execute("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots "
                             "WHERE database = current_database()")
-
-    def repair(self, tables: list[str], options: list[str]) -> None:
-        """Some runs take the manual's alternative to a plain snapshot."""
-        if options or self.seed % 2:
-            super().repair(tables, options)
-        else:
-            self.worker.put(self.name, self.capture_keys | {"snapshot.mode": "when_needed"})
 
     def difference(self) -> str | None:
         for name, table in self.scenario.copies().items():

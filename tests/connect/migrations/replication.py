@@ -1,9 +1,6 @@
 """What the runs of all sources share: the sink, the faults, and the comparison."""
 
 import json
-import os
-import re
-import subprocess
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -16,10 +13,6 @@ from harness import wait_for
 from maintenance import FIRST_NUMBER, SECRET, TABLES, transfer
 from scenario import STEPS, Column
 from servers import PgBouncer, Worker
-
-# A warning can appear after a repair has begun, or outlive one that a kill has followed at once.
-REPAIRS_MAX = 5
-ADVICE = re.compile(r"`highwater connect snapshot \S+ (\S+?)( --replace)?`")
 
 
 class Run:
@@ -36,15 +29,15 @@ class Run:
         self.steps_before_kill = self.faults.randrange(STEPS)
         self.history: list[str] = []
         self.has_failed = False
-        self.repairs = 0
+        self.has_needed_operator = False
         # The rows that have passed through the outbox during the snapshot, once the task was running.
         self.early_events: list[int] = []
-        self.last_probe = 0
-        self.has_repaired_cascade = False
-        self.skips_truncations = seed % 3 == 0
         self.capture_keys = {
-            "skipped.operations": "t" if self.skips_truncations else "none", "incremental.snapshot.chunk.size": 8,
-            "column.exclude.list": f"{schema}.accounts.secret", "snapshot.slice.ms": self.faults.choice([0, 30_000])}
+            "incremental.snapshot.chunk.size": 8, "column.exclude.list": f"{schema}.accounts.secret",
+            "snapshot.slice.ms": self.faults.choice([0, 30_000])}
+        # By default, truncations reach the sink only as repairs.
+        if seed % 3 == 0:
+            self.capture_keys["skipped.operations"] = "none"
 
         self.name = f"{source}_{seed}"
         self.sink = f"{self.name}-out"
@@ -123,75 +116,31 @@ class Run:
             self.worker.call("PUT", f"/connectors/{self.name}/{fault}")
 
     def await_equality(self) -> None:
-        wait_for(lambda: f"equal replica without warnings ({self.any_difference()})",
-                 lambda: not self.follow_advice() and not self.any_difference(), seconds=120, interval=2)
-
-    def follow_advice(self) -> bool:
-        """Does what the warnings say, and nothing else. Returns whether a repair is under way."""
-        if any(offset.get("remaining_tables") for offset in self.offsets()):
-            return True
-        self.catch_up()
-
-        advised: dict[str, set[str]] = {"": set(), " --replace": set()}
+        wait_for(lambda: f"equal replica ({self.any_difference()})", self.has_converged, seconds=120, interval=2)
         for connector in self.name, self.sink:
-            for warning in self.warnings(connector):
-                if "cannot hold a value" in warning["message"]:
-                    self.correct_value(warning)
-                elif warning["subject"].startswith("other consumers of "):
-                    # The topics have no other sink.
-                    self.command("acknowledge", connector, "--subject", warning["subject"])
-                elif advice := ADVICE.search(warning["message"]):
-                    advised[advice[2] or ""] |= self.tables_to_repair(connector, warning, advice[1])
-                else:
-                    assert warning["until"] != "acknowledged" or warning["kind"] == "omitted_column", warning
+            # PostgreSQL's generated columns are left out.
+            expected = ["omitted_column", *["skipped_record"] * self.has_needed_operator]
+            assert all(warning["kind"] in expected for warning in self.warnings(connector)), self.warnings(connector)
 
-        advised[""] -= advised[" --replace"]
-        for option, tables in advised.items():
-            if tables:
-                self.repairs += 1
-                assert self.repairs <= REPAIRS_MAX, "the advice does not end the warnings"
-                self.repair(sorted(tables), option.split())
-        return any(advised.values())
+    def has_converged(self) -> bool:
+        self.follow_advice()
+        is_repairing = any(offset.get("remaining_tables") for offset in self.offsets())
+        is_waiting = any(warning["until"] != "acknowledged" and warning["kind"] != "omitted_column"
+                         for connector in (self.name, self.sink) for warning in self.warnings(connector))
+        return not is_repairing and not is_waiting and self.has_caught_up() and not self.any_difference()
 
-    def tables_to_repair(self, connector: str, warning: dict, named: str) -> set[str]:
-        """Fails for a false alarm."""
-        if connector == self.sink:
-            assert warning["subject"] == '"entries"' and not self.skips_truncations, warning
-            return {f"{self.schema}.entries"}
-        if warning["subject"] == "cascading foreign keys":
-            # This warning stays as long as the key does.
-            assert self.maintenance.has_cascade and f"{self.schema}.children" in warning["message"], warning
-            is_due = not self.has_repaired_cascade
-            self.has_repaired_cascade = True
-            return {f"{self.schema}.children"} if is_due else set()
+    def follow_advice(self) -> None:
+        """The replica cannot hold a NUL, so an operator has to let the sink skip it, and to correct the row."""
+        if not self.has_needed_operator and "errors.tolerance=all" in str(self.worker.status(self.sink)):
+            assert self.maintenance.writes_nul, self.worker.status(self.sink)
+            self.has_needed_operator = True
+            self.execute("UPDATE accounts SET note = NULL")
+            self.worker.put(self.sink, self.sink_keys | {"errors.tolerance": "all"})
 
-        allowed = self.maintenance.may_differ | self.scenario.may_need_snapshot
-        if self.skips_truncations:
-            allowed |= self.scenario.truncated
-        assert named.removeprefix(f"{self.schema}.") in allowed or "are emptied" in warning["message"], warning
-        return {named}
-
-    def repair(self, tables: list[str], options: list[str]) -> None:
-        self.command("snapshot", self.name, *tables, *options)
-
-    def correct_value(self, warning: dict) -> None:
-        assert warning["subject"] == '"accounts"."note"', warning
-        self.execute("UPDATE accounts SET note = NULL")
-        self.command("acknowledge", self.sink, "--subject", warning["subject"])
-
-    def command(self, *arguments: str) -> None:
-        self.history.append(f"-- highwater connect {' '.join(arguments)}")
-        program = os.environ["HIGHWATER"] + "-connect"
-        done = subprocess.run([program, *arguments, "--url", self.worker.url], capture_output=True, text=True)
-        assert done.returncode == 0, done.stderr
-
-    def catch_up(self) -> None:
-        """Waits until a new write has reached the replica, and the workers have published their warnings."""
-        self.last_probe -= 1
-        self.execute(f"UPDATE accounts SET n = {self.last_probe} WHERE id = 0")
-        probe = f"SELECT 1 FROM {self.name}.accounts WHERE n = {self.last_probe}"
-        wait_for("the last write", lambda: self.replica.execute(probe).fetchall(), seconds=120, interval=0.5)
-        time.sleep(2)
+    def has_caught_up(self) -> bool:
+        """Whether a write after all others has reached the replica."""
+        self.execute("UPDATE accounts SET n = -1 WHERE id = 0")
+        return bool(self.replica.execute(f"SELECT 1 FROM {self.name}.accounts WHERE n = -1").fetchall())
 
     def warnings(self, connector: str) -> list[dict]:
         status = self.worker.status(connector)

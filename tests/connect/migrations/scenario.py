@@ -40,9 +40,6 @@ class Scenario:
         self.random = Random(seed)
         self.is_via_root = self.random.random() < 0.5
         self.has_unlogged_changes = self.random.random() < 0.3
-        # The tables after whose migrations the manual allows the connector to ask for a new snapshot.
-        self.may_need_snapshot: set[str] = set()
-        self.truncated: set[str] = set()
         self.last_number = 0
 
         self.plain, self.parted = self.new_table("t"), self.new_table("p")
@@ -115,7 +112,6 @@ class Scenario:
         return f"DELETE FROM {table.name} WHERE {self.some_rows(table)}"
 
     def truncate(self, table: Table) -> str:
-        self.truncated.update([table.name, *table.partitions])
         return f"TRUNCATE {table.name}"
 
     def store_out_of_line(self, table: Table, column: Column) -> str:
@@ -186,8 +182,6 @@ class Scenario:
         name = f"p{index}"
         self.parted.partitions.append(name)
         has_rows = self.has_unlogged_changes or not self.is_via_root
-        if has_rows and self.is_via_root:
-            self.may_need_snapshot.add("p")
         rows = self.insert_into(self.parted, name, index) if has_rows else ""
         attach = f"ALTER TABLE p ATTACH PARTITION {name} {bounds(index)}"
         return f"CREATE TABLE {name} (LIKE p INCLUDING ALL); {rows}; {attach}"
@@ -200,7 +194,6 @@ class Scenario:
 
     def rewrite_rows(self, table: Table) -> str:
         """A migration that changes rows without logging them."""
-        self.may_need_snapshot.update([table.name, *table.partitions])
         if self.random.random() < 0.5:
             return self.add_column(table, has_default=True)
         column = self.some_column(table)
