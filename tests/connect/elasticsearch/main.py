@@ -73,6 +73,9 @@ def fractions_without_a_schema_keep_their_digits(it: Setting) -> None:
     found = it.search.call("POST", "/fractions/_search", {"aggs": {"total": {"sum": {"field": "price"}}}})
     assert found["aggregations"]["total"]["value"] == 12345678.91, found
 
+    it.write("fractions", [("k", {"count": 1}), ("l", {"count": 9.99})])
+    it.wait_for_status("fractions", "failed to parse field [count]")
+
 
 def a_replay_never_writes_an_older_value(it):
     odd = 'a"}}\n{"b/\\ \N{SNOWMAN}\N{ROCKET}'
@@ -168,8 +171,11 @@ def bad_records_stop_the_task_until_they_are_tolerated(it):
     it.expect("bad", 9, good)
     assert it.dead_keys("bad", len(bad)) == {key.encode() for key, _ in bad}
 
-    it.start("lenient", AIVEN | {"topics": "bad", "topic.index.map": "bad:lenient", "drop.invalid.message": True,
-                                 "behavior.on.malformed.documents": "warn"})
+    lenient = AIVEN | {"topics": "bad", "topic.index.map": "bad:lenient", "drop.invalid.message": True,
+                       "behavior.on.malformed.documents": "warn"}
+    it.start("lenient", lenient)
+    it.wait_for_status("lenient", "offset 4 of bad-0 is a tombstone")
+    it.start("lenient", lenient | {"behavior.on.null.values": "ignore"})
     it.expect("lenient", 9, good)
     it.wait_for_lasting("lenient", "is skipped")
 

@@ -51,7 +51,7 @@ def a_moved_key_keeps_its_newest_record_in_any_order_of_replay(it: Setting) -> N
     it.wait_for_lasting("moved", "their order is lost")
 
 
-def an_index_that_is_deleted_while_no_task_runs_is_reported(it: Setting) -> None:
+def an_index_that_is_deleted_stops_the_task_until_a_replay(it: Setting) -> None:
     it.create_topic("deleted")
     it.write("deleted", [("a", {})])
     it.start("deleted")
@@ -61,29 +61,20 @@ def an_index_that_is_deleted_while_no_task_runs_is_reported(it: Setting) -> None
     it.search.call("DELETE", "/deleted")
     it.write("deleted", [("b", {})])
     it.worker.call("PUT", "/connectors/deleted/resume")
-    it.expect("deleted", 2, {"b": {}})
-    it.wait_for_lasting("deleted", "was deleted")
+    it.wait_for_status("deleted", "was deleted, and lacks")
 
-    # The advised repair deletes the index too, which is no new event.
-    it.stop("deleted")
-    it.worker.call("DELETE", "/connectors/deleted/warnings")
-    it.search.call("DELETE", "/deleted")
     it.replay("deleted")
     it.expect("deleted", 2, {"a": {}, "b": {}})
     assert not it.lasting_warnings("deleted")
 
 
-def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
+def a_truncation_without_a_repair_stops_the_task(it: Setting) -> None:
     it.create_topic("truncated")
     it.write("truncated", [("a", {}), (None, {"op": "t", "source": {"table": "t"}}), ("b", {})])
     it.start("truncated")
+    it.wait_for_status("truncated", "offset 1 of truncated-0 is a truncation")
+    it.start("truncated", {"repair.delete.enabled": False})
     it.expect("truncated", 3, {"a": {}, "b": {}})
-    it.wait_for_lasting("truncated", "extra documents")
-
-    for key in "ab":
-        it.search.call("DELETE", f"/truncated/_doc/{key}")
-    it.write("truncated", [("b", {})])
-    it.expect("truncated", 4, {"b": {}})
 
 
 def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None:
@@ -121,6 +112,6 @@ TESTS = [
     a_repair_deletes_the_documents_that_its_source_has_lost,
     a_reset_overwrites_the_edits_of_other_clients,
     a_moved_key_keeps_its_newest_record_in_any_order_of_replay,
-    an_index_that_is_deleted_while_no_task_runs_is_reported,
-    a_truncation_is_reported_and_stops_nothing,
+    an_index_that_is_deleted_stops_the_task_until_a_replay,
+    a_truncation_without_a_repair_stops_the_task,
 ]

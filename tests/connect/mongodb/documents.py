@@ -131,7 +131,7 @@ def envelopes_are_applied(it):
                keyless("c", None, 1), keyless("c", None, 1), keyless("u", 1, 2), keyless("d", 1, None),
                (None, {"ddl": "CREATE"}), keyed("c", 5, text=UNAVAILABLE), keyless("d", None, None),
                keyless("t", None, None), (None, {"id": 1})]
-    keys = JSON | tolerant("changes") | {"value.converter.schemas.enable": False,
+    keys = JSON | tolerant("changes") | {"value.converter.schemas.enable": False, "repair.delete.enabled": False,
                                          "change.data.capture.handler": f"{PACKAGE}.cdc.debezium.rdbms.RdbmsHandler"}
     found = it.sink("changes", records, keys)
     assert found[:3] == [{"_id": {"id": 1}, "text": "long", "note": "$text"}, {"_id": {"id": 3}, "text": UNAVAILABLE},
@@ -170,13 +170,17 @@ def a_key_that_is_added_or_dropped_is_reported_once(it: Setting) -> None:
             assert len(it.lasting_warnings(name)) == count, it.worker.status(name)
 
 
-def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
+def a_truncation_without_a_repair_stops_the_task(it: Setting) -> None:
     first, last = [({"id": n}, {"op": "c", "after": {"id": n}}) for n in (1, 2)]
     records = [first, (None, {"op": "t", "source": {"table": "t"}}), last]
-    for name, keys in [("handled", HANDLER), ("unhandled", ids("FullKey"))]:
-        assert len(it.sink(name, records, keys)) == 2
-        it.wait_for_lasting(name, "extra documents")
+    it.produce("handled", records)
+    it.put("handled", HANDLER)
+    it.wait_for_status("handled", "offset 1 of handled-0 is a truncation")
+    assert it.committed("handled") == 1
+    it.put("handled", HANDLER | {"repair.delete.enabled": False})
+    it.wait_for_offset("handled", 3)
 
+    assert len(it.sink("undeleting", records, ids("FullKey"))) == 2
     assert len(it.sink("events", records)) == 3
     assert not it.lasting_warnings("events")
 
@@ -240,6 +244,6 @@ def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None
 
 CHECKS = [a_repair_deletes_the_documents_that_its_source_has_lost,
           a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
-          a_truncation_is_reported_and_stops_nothing, a_reused_offset_is_reported_and_a_replay_is_not,
+          a_truncation_without_a_repair_stops_the_task, a_reused_offset_is_reported_and_a_replay_is_not,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
           tombstones_delete_only_their_document, processors_run_after_the_namespace_is_chosen, envelopes_are_applied]

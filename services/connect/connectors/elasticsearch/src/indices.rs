@@ -90,7 +90,10 @@ impl Indices {
         target.checked_at = Instant::now();
         let current = describe(cluster, &target.destination.name).await?;
         if target.destination.is_replaced_by(&current) {
-            warn_of_deletion(&current.name, &self.warnings);
+            // The positions have the UUID of a plain index, and report its deletion.
+            if target.destination.uuid.is_none() {
+                warn_of_deletion(&current.name, &self.warnings);
+            }
             self.targets.remove(topic);
         } else if !current.backing.is_empty() {
             target.destination.backing = current.backing;

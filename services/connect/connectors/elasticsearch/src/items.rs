@@ -28,7 +28,7 @@ pub(crate) fn reason_to_skip(record: &Record, settings: &Settings) -> Option<&'s
         return Some("tombstones, by behavior.on.null.values");
     }
 
-    let has_no_key = record.key.is_null() || settings.ignored_keys.contains(&record.topic);
+    let has_no_key = record.key.is_null() || !settings.has_rows(&record.topic);
     has_no_key.then_some("tombstones that name no document, since their keys are null or ignored")
 }
 

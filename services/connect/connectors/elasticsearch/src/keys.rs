@@ -55,7 +55,8 @@ pub(crate) const KEYS: &[Key] = &[
     Key::new(
         "behavior.on.null.values",
         Choice(&["ignore", "delete", "fail"]),
-        "What a tombstone does. The default is `fail` for Confluent's class, and `ignore` for Aiven's.",
+        "What a tombstone does. The default is `fail` for Confluent's class. For Aiven's, one that names a document \
+         stops the task until this is set.",
     ),
     Key::new(
         "behavior.on.malformed.documents",

@@ -35,7 +35,9 @@ pub(crate) fn of(schema: &Schema, has_compact_maps: bool) -> Option<Json> {
 /// The mapping of an index whose fields the server infers. By default it infers `float`, which keeps seven digits.
 pub(crate) fn without_fields() -> Json {
     let doubles = json!({"match_mapping_type": "double", "mapping": {"type": "double"}});
-    json!({"dynamic_templates": [{"doubles": doubles}], "_meta": {"generated_by": GENERATOR}})
+    // With coercion, a field that starts with an integer would index a later 9.99 as 9.
+    let longs = json!({"match_mapping_type": "long", "mapping": {"type": "long", "coerce": false}});
+    json!({"dynamic_templates": [{"doubles": doubles}, {"longs": longs}], "_meta": {"generated_by": GENERATOR}})
 }
 
 /// Whether a mapping comes from this module, and so may be extended.

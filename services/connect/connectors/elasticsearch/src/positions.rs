@@ -142,10 +142,23 @@ impl Positions {
         position.timestamp_max = position.timestamp_max.max(timestamp);
     }
 
-    /// Notes the index that a record goes to, and warns if earlier records went to another one of that name.
-    pub(crate) fn note_index(&mut self, partition: &TopicPartition, name: &str, uuid: &str) {
+    /// Notes the index that a record goes to, and reports if earlier records went to another one of that name.
+    ///
+    /// # Errors
+    /// That index had rows. One of events may have been deleted on purpose, and gets a warning.
+    pub(crate) fn note_index(
+        &mut self,
+        partition: &TopicPartition,
+        name: &str,
+        uuid: &str,
+        has_rows: bool,
+    ) -> Result<()> {
         match self.of(partition).indices.get(name) {
-            Some(known) if known == uuid => return,
+            Some(known) if known == uuid => return Ok(()),
+            Some(_) if has_rows => {
+                return Err(Error::config(format_args!("the index {name} was deleted, and lacks the earlier records"))
+                    .with_remedy("Stop the connector, reset its offsets, and resume it."));
+            }
             Some(_) => {
                 warn_of_deletion(name, &self.warnings);
                 // The other partitions would report the same deletion.
@@ -156,11 +169,12 @@ impl Positions {
             None => {}
         }
 
-        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return };
+        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return Ok(()) };
         position.indices.insert(name.to_owned(), uuid.to_owned());
         if position.indices.len() > INDICES_MAX {
             position.indices.pop_first();
         }
+        Ok(())
     }
 
     pub(crate) fn note_claim(&mut self, partition: &TopicPartition) {

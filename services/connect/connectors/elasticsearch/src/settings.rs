@@ -62,6 +62,8 @@ pub(crate) enum Tombstones {
     Ignore,
     Delete,
     Reject,
+    /// It stops the task if it names a document, and is ignored otherwise.
+    Undecided,
 }
 
 /// What becomes of a record that cannot be written.
@@ -121,6 +123,11 @@ impl Settings {
             return Err(Problem::new("external.version.header", "upserts and data streams have no external versions"));
         }
         Ok(())
+    }
+
+    /// Whether the documents of a topic stand for rows, which later records replace or delete.
+    pub(crate) fn has_rows(&self, topic: &str) -> bool {
+        self.data_stream.is_none() && !self.ignored_keys.contains(topic)
     }
 
     /// The index, alias or data stream to which the records of a topic go.
@@ -198,7 +205,8 @@ fn ignored_keys(config: &Config, is_upsert: bool) -> TopicSet {
 fn tombstones(config: &Config, vendor: Vendor) -> Tombstones {
     match (config.optional("behavior.on.null.values"), vendor) {
         (Some("delete"), _) => Tombstones::Delete,
-        (Some("ignore"), _) | (None, Vendor::Aiven) => Tombstones::Ignore,
+        (Some("ignore"), _) => Tombstones::Ignore,
+        (None, Vendor::Aiven) => Tombstones::Undecided,
         (Some(_), _) | (None, Vendor::Confluent) => Tombstones::Reject,
     }
 }

@@ -124,18 +124,20 @@ impl SearchSink {
             return Ok(None);
         }
         if items::is_truncation(record, &self.settings) {
-            if !repair::is_announced(record) {
-                self.warn_of_truncation(&record.topic)?;
-            }
-            return Ok(None);
+            return self.skip_truncation(record).map(|()| None);
         }
 
         let origin = origin_of(record).clone();
+        if record.value.is_null() && self.settings.tombstones == Tombstones::Undecided {
+            let cause = format!("offset {} of {} is a tombstone", origin.offset, origin.partition);
+            return Err(Error::config(cause).with_remedy("Set behavior.on.null.values to delete or ignore."));
+        }
+
         let document = items::document(record, &mut self.documents, &self.settings)?;
         let destination = self.indices.prepare(&mut self.cluster, &self.settings, record).await?;
         let target = destination.name;
         if let Some(uuid) = &destination.uuid {
-            self.positions.note_index(&origin.partition, &target, uuid);
+            self.positions.note_index(&origin.partition, &target, uuid, self.settings.has_rows(&record.topic))?;
         }
 
         let position = self.positions.of(&origin.partition);
@@ -154,15 +156,13 @@ impl SearchSink {
         Ok(Some(Item { origin, target, id, action, version, document }))
     }
 
-    /// Without a repair, a truncation is not applied: an index may hold several tables, and other partitions may be ahead of the event.
-    fn warn_of_truncation(&self, topic: &str) -> Result<()> {
-        let message = format!(
-            "The table of {topic} was truncated, and the index {} keeps its rows as extra documents. Once the sink has \
-             caught up, remove the table's documents with _delete_by_query, take a snapshot of the table, and \
-             acknowledge this warning.",
-            self.settings.target_of(topic)?
-        );
-        self.warnings.raise_lasting(WarningKind::LostInput, &format!("truncation of {topic}"), message);
+    /// Only a repair applies a truncation: an index may hold several tables, and other partitions may be ahead.
+    fn skip_truncation(&self, record: &Record) -> Result<()> {
+        if self.follows_repairs() && !repair::is_announced(record) {
+            let Origin { partition, offset } = origin_of(record);
+            return Err(Error::config(format_args!("offset {offset} of {partition} is a truncation without a repair"))
+                .with_remedy("Delete the table's documents yourself, and set repair.delete.enabled=false."));
+        }
         self.warnings.skip(1, "truncate events");
         Ok(())
     }
@@ -263,7 +263,7 @@ impl Sink for SearchSink {
 
 impl DocumentStore for SearchSink {
     fn target(&self, topic: &str) -> Result<Option<String>> {
-        (!self.settings.ignored_keys.contains(topic)).then(|| self.settings.target_of(topic)).transpose()
+        self.settings.has_rows(topic).then(|| self.settings.target_of(topic)).transpose()
     }
 
     fn may_delete(&self, _topic: &str) -> bool {

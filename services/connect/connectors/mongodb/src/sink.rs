@@ -67,10 +67,9 @@ impl MongoSink {
             let settings = self.settings.of(&record.topic)?;
             match settings.translate(record) {
                 Ok(Effect::Nothing) => {}
-                Ok(Effect::Truncation) if repair::is_announced(record) => {}
                 Ok(Effect::Truncation) => {
                     self.writer.maybe_write(run.take(), rejections).await?;
-                    self.writer.skip_truncation(&record.topic, origin(record));
+                    self.writer.skip_truncation(record, settings)?;
                 }
                 Ok(Effect::Write(namespace, statement)) => {
                     let primary = &self.writer.primary;
@@ -221,15 +220,16 @@ impl Writer {
         Ok(())
     }
 
-    /// A collection may hold several tables, and other partitions may be ahead of the event.
-    fn skip_truncation(&mut self, topic: &str, origin: &Origin) {
-        let message = format!(
-            "The table of {topic} was truncated, and the collection keeps its rows as extra documents. Once the sink \
-             has caught up, delete the table's documents, take a snapshot of the table, and acknowledge this warning."
-        );
-        self.context.warnings.raise_lasting(WarningKind::LostInput, &format!("truncation of {topic}"), message);
+    /// Only a repair applies a truncation: a collection may hold several tables, and other partitions may be ahead.
+    fn skip_truncation(&mut self, record: &Record, settings: &TopicSettings) -> Result<()> {
+        let origin @ Origin { partition, offset } = origin(record);
+        if settings.follows_repairs() && !repair::is_announced(record) {
+            return Err(Error::config(format_args!("offset {offset} of {partition} is a truncation without a repair"))
+                .with_remedy("Delete the table's documents yourself, and set repair.delete.enabled=false."));
+        }
         self.context.warnings.skip(1, "truncate events");
         self.mark_done(&[origin]);
+        Ok(())
     }
 
     fn mark_done(&mut self, origins: &[&Origin]) {
