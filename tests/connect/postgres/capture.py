@@ -1,9 +1,11 @@
 """A database, a broker and a worker, and what the checks do with them."""
 
 import json
+import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 
 import psycopg
 from harness import Broker, wait_for
@@ -13,10 +15,16 @@ SCHEMALESS = {"key.converter.schemas.enable": "false", "value.converter.schemas.
 WORKER = SCHEMALESS | {"session.timeout.ms": 6000}
 
 
+def on_postgres18(check):
+    """Gives a check a server of that version."""
+    check.programs = Path(os.environ.get("POSTGRES18", "")).parent
+    return check
+
+
 class Capture:
-    def __init__(self, stack):
+    def __init__(self, stack, programs=None):
         self.enter = stack.enter_context
-        self.database, self.broker = self.enter(Postgres()), self.enter(Broker())
+        self.database, self.broker = self.enter(Postgres(programs=programs)), self.enter(Broker())
         self.sql, self.bootstrap = self.database.sql, self.broker.bootstrap
         self.worker = self.enter(Worker(self.bootstrap, WORKER))
 

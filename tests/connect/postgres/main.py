@@ -9,6 +9,7 @@ import certificates
 import collisions
 import debezium
 import extensions
+import generated
 import incremental
 import keys
 import maintenance
@@ -23,7 +24,7 @@ def has_passed(check):
     start = time.monotonic()
     try:
         with ExitStack() as stack:
-            check(Capture(stack))
+            check(Capture(stack, getattr(check, "programs", None)))
     except Exception:
         print(f"postgres: {check.__name__} FAILED\n{traceback.format_exc()}", flush=True)
         return False
@@ -33,7 +34,7 @@ def has_passed(check):
 
 def main():
     parts = (pasted, operation, migrations, maintenance, collisions, certificates, snapshot, incremental, keys,
-             extensions, debezium)
+             extensions, generated, debezium)
     checks = [check for part in parts for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"

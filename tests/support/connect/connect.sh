@@ -5,7 +5,7 @@
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
 #   servers_python     the same without the build
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
-#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_mysql8, need_minio, need_opensearch,
+#   need_postgres, need_postgres18, need_pgbouncer, need_mariadb, need_mysql, need_mysql8, need_minio, need_opensearch,
 #   need_elasticsearch, need_mongodb
 
 DEBEZIUM_VERSION=3.7.1.Final
@@ -81,6 +81,12 @@ need_from_conda() {
 need_minio() {
   MINIO=${MINIO:-$(command -v minio || true)}
   need_from_conda MINIO minio minio-server
+}
+
+need_postgres18() {
+  # The server does not run as root, and no other user can read root's cache.
+  [ "$(id -u)" != 0 ] || local CACHE=/var/cache/highwater
+  need_from_conda POSTGRES18 postgres postgresql=18
 }
 
 need_mysql() { need_from_conda MYSQLD mysqld mysql-server; }

@@ -84,9 +84,9 @@ class Postgres(Server):
 
     user = "postgres" if os.geteuid() == 0 else None
 
-    def __init__(self, *settings):
+    def __init__(self, *settings, programs: Path | None = None):
         super().__init__()
-        self.bin = Path(os.environ["POSTGRES_BIN"])
+        self.bin = programs or Path(os.environ["POSTGRES_BIN"])
         self.settings = ["wal_level=logical", "listen_addresses=127.0.0.1", "unix_socket_directories=", *settings]
         self.uri = f"postgresql://postgres:secret@127.0.0.1:{self.port}/postgres"
         self.jdbc = f"jdbc:postgresql://127.0.0.1:{self.port}/postgres"
@@ -131,9 +131,9 @@ class Postgres(Server):
 class Standby(Postgres):
     """A hot standby that streams from `primary`."""
 
-    def __init__(self, primary: Postgres) -> None:
+    def __init__(self, primary: Postgres, *settings: str) -> None:
         self.primary = primary
-        super().__init__()
+        super().__init__(*settings, programs=primary.bin)
 
     def create_data(self) -> None:
         subprocess.run([self.bin / "pg_basebackup", "--dbname", self.primary.uri, "--pgdata", "data", "--no-sync",

@@ -13,7 +13,7 @@ use postgres_protocol::escape::escape_literal;
 
 use crate::connection::{Connection, Row};
 use crate::pgoutput::{Attribute, Relation};
-use crate::settings::Settings;
+use crate::settings::{Settings, SnapshotMode};
 use crate::snapshot::Sorting;
 use crate::types::SqlType;
 
@@ -24,6 +24,8 @@ pub const USER_TABLE: &str = "c.relkind IN ('r', 'p') AND c.relpersistence = 'p'
 pub const ANCESTORS: &str = "ARRAY(SELECT an.nspname || '.' || a.relname FROM pg_partition_ancestors(c.oid) \
     JOIN pg_class a ON a.oid = relid JOIN pg_namespace an ON an.oid = a.relnamespace \
     WHERE c.relispartition AND a.oid <> c.oid ORDER BY 1)";
+/// The trigger outlasts an upgrade of the server, so the version is tested in SQL.
+const IS_BEFORE_18: &str = "current_setting('server_version_num')::int < 180000";
 /// The most domains and arrays around a type.
 const TYPE_DEPTH_MAX: usize = 32;
 
@@ -71,13 +73,41 @@ pub struct Definition {
     pub is_builtin: bool,
 }
 
-/// A condition on `pg_class c`: the table and all its partitions have a replica identity.
-pub fn has_identity() -> String {
+/// A condition on `pg_attribute {column}`: it is generated, and the stream lacks it. PostgreSQL 18 sends a stored one
+/// if the publication asks for it, as the connector's own does.
+pub fn is_unsent(column: &str, settings: &Settings) -> String {
+    if settings.snapshot_mode == SnapshotMode::InitialOnly {
+        return "false".to_owned();
+    }
+
+    format!(
+        "({column}.attgenerated <> '' AND ({column}.attgenerated <> 's' OR {IS_BEFORE_18} OR EXISTS ( \
+           SELECT FROM pg_publication gp \
+             LEFT JOIN pg_publication_rel gr ON gr.prpubid = gp.oid AND gr.prrelid = {column}.attrelid \
+           WHERE gp.pubname = {} AND NOT coalesce( \
+             nullif(to_jsonb(gr) -> 'prattrs', 'null') @> to_jsonb({column}.attnum), \
+             to_jsonb(gp) ->> 'pubgencols' = 's'))))",
+        escape_literal(&settings.publication)
+    )
+}
+
+/// A condition on `pg_class c`: the table and all its partitions have a replica identity with which their updates can
+/// be published. PostgreSQL 18 rejects them if the identity has a generated column that is not sent.
+pub fn has_identity(settings: &Settings) -> String {
+    let is_unsent = is_unsent("g", settings);
     let of = |table: &str| {
+        let is_sent = |in_identity: &str| {
+            format!(
+                "({IS_BEFORE_18} OR NOT EXISTS (SELECT FROM pg_attribute g \
+                   WHERE g.attrelid = {table}.oid AND {in_identity} AND {is_unsent}))"
+            )
+        };
         format!(
-            "({table}.relreplident = 'f' OR EXISTS (SELECT FROM pg_index WHERE indrelid = {table}.oid AND indisvalid \
-               AND indimmediate AND CASE {table}.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident \
-               END))"
+            "({table}.relreplident = 'f' AND {} OR EXISTS (SELECT FROM pg_index WHERE indrelid = {table}.oid \
+               AND indisvalid AND indimmediate AND {} \
+               AND CASE {table}.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END))",
+            is_sent("true"),
+            is_sent("g.attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])")
         )
     };
     format!(
@@ -106,7 +136,7 @@ pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Sco
     let sql = format!(
         "SELECT c.oid, n.nspname, c.relname, {}, c.relkind = 'p', has_table_privilege(c.oid, 'SELECT') FROM pg_class c \
          JOIN pg_namespace n ON n.oid = c.relnamespace WHERE {USER_TABLE} AND {scope} ORDER BY 1",
-        has_identity()
+        has_identity(settings)
     );
 
     let listed = |row: &Row| {
@@ -191,7 +221,7 @@ pub async fn writers(connection: &mut Connection, table: u32) -> Result<Vec<u32>
 }
 
 /// The columns that the stream has, in order; none if the table was dropped.
-pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Definition>> {
+pub async fn columns(connection: &mut Connection, settings: &Settings, table: u32) -> Result<Vec<Definition>> {
     let sql = format!(
         "SELECT a.attname, a.atttypid, a.atttypmod, a.attnum, pg_get_expr(d.adbin, d.adrelid), \
            has_column_privilege(a.attrelid, a.attnum, 'SELECT'), \
@@ -204,10 +234,12 @@ pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Defi
            LEFT JOIN (SELECT * FROM pg_index \
              WHERE indrelid = {table} AND (indisprimary OR indisreplident) AND indimmediate \
                AND NOT EXISTS (SELECT FROM pg_attribute g \
-                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND g.attgenerated <> '') \
+                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND {}) \
              ORDER BY indisreplident DESC LIMIT 1) i ON true \
-         WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' ORDER BY a.attnum",
-        Sorting::SQL
+         WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND NOT {} ORDER BY a.attnum",
+        Sorting::SQL,
+        is_unsent("g", settings),
+        is_unsent("a", settings)
     );
 
     let definition = |row: &Row| {

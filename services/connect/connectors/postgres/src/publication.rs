@@ -3,6 +3,9 @@
 //! PostgreSQL rejects an UPDATE or DELETE of a table that has no replica identity, if a publication would send it. So
 //! the connector creates two: one lists the captured tables that have an identity, and the other publishes only inserts
 //! and truncations. The event trigger keeps the lists current within the transaction that changes a table.
+//!
+//! PostgreSQL 18 rejects them too if the identity has a generated column that is not published. Both publications
+//! therefore have the stored ones, and an identity with a virtual one counts as none.
 
 use std::collections::BTreeMap;
 
@@ -61,6 +64,10 @@ impl Publications {
             *self = Self::find(connection, settings).await?;
         }
 
+        if self.names.len() == 2 && connection.version >= 18 {
+            self.publish_generated_columns(connection).await?;
+        }
+
         let is_superuser = connection.query_one("SELECT current_setting('is_superuser')::bool").await?.is_true(0);
         self.has_trigger = is_superuser && self.names.len() == 2 && self.is_maintained(settings);
         if self.has_trigger {
@@ -68,6 +75,21 @@ impl Publications {
             if is_alone && self.has_all_tables[1] {
                 remove_uncaptured(connection, settings).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Changes both publications in one transaction, since the stream fails where they differ.
+    async fn publish_generated_columns(&self, connection: &mut Connection) -> Result<()> {
+        let sql = format!(
+            "SELECT bool_or(pubgencols <> 's') AND bool_and(pg_has_role(pubowner, 'USAGE')) FROM pg_publication \
+             WHERE pubname IN ({})",
+            catalog::literals(&self.names)
+        );
+        if connection.query_one(&sql).await?.is_true(0) {
+            let alter =
+                |name: &String| format!("ALTER PUBLICATION {} SET (publish_generated_columns = stored);", quote(name));
+            connection.query(&self.names.iter().map(alter).collect::<String>()).await?;
         }
         Ok(())
     }

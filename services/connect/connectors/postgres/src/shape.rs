@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use highwater_connect_api::Result;
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::{ANCESTORS, has_identity};
+use crate::catalog::{ANCESTORS, has_identity, is_unsent};
 use crate::connection::{Connection, malformed};
 use crate::pgoutput::{Attribute, Relation, ReplicaIdentity};
 use crate::rewrite::{self, Revision, Storage};
+use crate::settings::Settings;
 
 /// The longest constant of an added column that each record repeats.
 const MISSING_LENGTH_MAX: usize = 256;
@@ -64,7 +65,12 @@ pub struct Column {
     pub type_oid: u32,
     pub modifier: i32,
     pub is_required: bool,
-    pub is_generated: bool,
+    /// Whether it is generated, and the stream lacks it.
+    #[serde(rename = "is_generated")]
+    pub is_unsent: bool,
+    /// The OID of the expression that generates it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expression: Option<u32>,
     /// Whether adding it gives the existing rows a value.
     pub is_filled: bool,
     /// That value as an array of one item, if it is a short constant.
@@ -91,18 +97,22 @@ pub type KeyProblem = (&'static str, &'static str);
 
 impl Shape {
     /// The shapes of those of the tables that exist.
-    pub async fn read(connection: &mut Connection, tables: impl IntoIterator<Item = u32>) -> Result<Vec<Self>> {
+    pub async fn read(
+        connection: &mut Connection,
+        settings: &Settings,
+        tables: impl IntoIterator<Item = u32>,
+    ) -> Result<Vec<Self>> {
         let oids: Vec<_> = tables.into_iter().map(|oid| oid.to_string()).collect();
         let sql = format!(
             "SELECT {} FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = ANY ('{{{}}}')",
-            Self::sql(&is_attached("l")),
+            Self::sql(&is_attached("l"), settings),
             oids.join(",")
         );
         connection.query(&sql).await?.iter().map(|row| serde_json::from_str(row.text(0)).map_err(malformed)).collect()
     }
 
     /// The shape of `pg_class c` in `pg_namespace n` as JSON. `is_filled` is a condition on its partition `pg_class l`.
-    pub fn sql(is_filled: &str) -> String {
+    pub fn sql(is_filled: &str, settings: &Settings) -> String {
         let index = |condition: &str| {
             format!(
                 "coalesce((SELECT (indkey::int2[])[0:indnkeyatts - 1] FROM pg_index \
@@ -116,7 +126,9 @@ impl Shape {
                  EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate), \
                'columns', ARRAY(SELECT json_build_object('number', attnum, 'name', attname, \
                    'type_oid', atttypid::int8, 'modifier', atttypmod, 'is_required', attnotnull, \
-                   'is_generated', attgenerated <> '', 'revision', {revision}, \
+                   'is_generated', {is_unsent}, 'revision', {revision}, \
+                   'expression', (SELECT d.oid::int8 FROM pg_attrdef d \
+                     WHERE adrelid = c.oid AND adnum = a.attnum AND a.attgenerated <> ''), \
                    'is_filled', atthasmissing OR atthasdef OR attnotnull OR typdefault IS NOT NULL \
                      OR EXISTS (SELECT FROM pg_partition_tree(c.oid) JOIN pg_attribute part ON part.attrelid = relid \
                        WHERE c.relkind = 'p' AND part.attname = a.attname AND part.atthasmissing), \
@@ -133,8 +145,9 @@ impl Shape {
                  WHERE c.relkind = 'p' AND isleaf ORDER BY l.oid))",
             index("indisprimary"),
             index("indimmediate AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END"),
-            has_identity(),
+            has_identity(settings),
             Partition::sql(is_filled),
+            is_unsent = is_unsent("a", settings),
             revision = Revision::SQL,
             storage = Storage::SQL,
         )
@@ -156,9 +169,10 @@ impl Shape {
 
     /// Why changes cannot be sent with the table's primary key.
     pub fn key_problem(&self) -> Option<KeyProblem> {
-        let is_generated = |number: &i16| self.column(*number).is_some_and(|column| column.is_generated);
-        if self.key().iter().any(is_generated) {
-            let remedy = "Set its REPLICA IDENTITY to FULL, and name other columns in message.key.columns.";
+        let is_unsent = |number: &i16| self.column(*number).is_some_and(|column| column.is_unsent);
+        if self.key().iter().any(is_unsent) {
+            let remedy = "On PostgreSQL 18, set the publication's publish_generated_columns to stored. On an earlier \
+                          one, set its REPLICA IDENTITY to FULL, and name other columns in message.key.columns.";
             return Some(("has a generated column in its key, which PostgreSQL does not send", remedy));
         }
         if self.is_key_deferrable && !self.has_identity {
@@ -252,7 +266,8 @@ impl Shape {
         for column in next.streamed().filter(|column| is_captured(column)) {
             let change = match self.column(column.number) {
                 None if column.is_filled => "was added with a default",
-                Some(old) if old.is_generated => "is no longer generated",
+                Some(old) if old.is_unsent => "was generated and not sent before",
+                Some(old) if column.expression.is_some_and(|oid| old.expression != Some(oid)) => "has a new expression",
                 Some(old) if !old.widens_to(column) => "was converted to another type",
                 Some(old) if !old.labels.iter().all(|label| column.labels.contains(label)) => "has a renamed label",
                 _ => continue,
@@ -296,7 +311,7 @@ impl Shape {
 
     /// The columns that PostgreSQL sends.
     pub fn streamed(&self) -> impl Iterator<Item = &Column> {
-        self.columns.iter().filter(|column| !column.is_generated)
+        self.columns.iter().filter(|column| !column.is_unsent)
     }
 
     fn numbers_by_name(&self, relation: &Relation) -> Option<Vec<i16>> {

@@ -144,7 +144,8 @@ impl Slice {
         let large: Vec<_> = self.tables.iter().filter(|table| progress.is_large(table.oid)).cloned().collect();
         for listed in large.iter().take(CEILINGS_MAX) {
             let (_, relation, _) = self.published(listed, shared).await?;
-            let table = Table::new(&relation, Description::read(&mut self.connection, &relation).await?, shared);
+            let description = Description::read(&mut self.connection, &shared.settings, &relation).await?;
+            let table = Table::new(&relation, description, shared);
             let order = Order::of(&table);
             if table.is_keyed
                 && !order.is_hashed
@@ -203,7 +204,7 @@ impl Slice {
         batch: &mut Batch,
     ) -> Result<(Table, Option<String>)> {
         let (shape, relation, row_filter) = self.published(listed, shared).await?;
-        let description = Description::read(&mut self.connection, &relation).await?;
+        let description = Description::read(&mut self.connection, &shared.settings, &relation).await?;
 
         let mut is_outdated = false;
         if shared.streams() {
@@ -228,7 +229,7 @@ impl Slice {
 
     /// A table's shape, its published columns, and its row filter.
     async fn published(&mut self, listed: &Listed, shared: &Shared) -> Result<(Shape, Relation, Option<String>)> {
-        let shape = Shape::read(&mut self.connection, [listed.oid]).await?.pop();
+        let shape = Shape::read(&mut self.connection, &shared.settings, [listed.oid]).await?.pop();
         let shape = shape.ok_or_else(|| malformed("a locked table does not exist"))?;
         let restriction = shared.publications.restriction(&mut self.connection, &listed.schema, &listed.name).await?;
         let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));

@@ -210,7 +210,7 @@ impl Stream {
         // Only the check is needed: the call fails if one publication would reveal what the other hides.
         shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
 
-        let description = Description::read(&mut shared.connection, relation).await?;
+        let description = Description::read(&mut shared.connection, &shared.settings, relation).await?;
         self.tables.insert(relation.oid, Some(Table::new(relation, description, shared)));
         Ok(())
     }

@@ -42,7 +42,7 @@ impl Survey {
         let start = connection.query_one(position).await?.parse(0)?;
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
-        let shapes = Shape::read(connection, published.iter().map(|table| table.oid)).await?;
+        let shapes = Shape::read(connection, settings, published.iter().map(|table| table.oid)).await?;
 
         let names = catalog::literals(&publications.names);
         let sql = format!(
@@ -199,7 +199,7 @@ pub async fn check_tables(shared: &mut Shared) -> Result<()> {
         return Ok(());
     }
 
-    for shape in Shape::read(connection, tables.iter().map(|table| table.oid)).await? {
+    for shape in Shape::read(connection, settings, tables.iter().map(|table| table.oid)).await? {
         let name = shape.qualified_name();
         if let Some((problem, remedy)) = shape.key_problem().filter(|_| settings.common.key_columns(&name).is_none()) {
             return Err(Error::config(format_args!("table {name} {problem}")).with_remedy(remedy));

@@ -18,6 +18,7 @@ use crate::catalog::{self, Definition};
 use crate::connection::{Connection, malformed};
 use crate::envelope;
 use crate::pgoutput::{Cell, Relation};
+use crate::settings::Settings;
 use crate::shape::Shape;
 use crate::task::Shared;
 use crate::types::{Extension, Mapping, SqlType};
@@ -312,10 +313,10 @@ impl Table {
 }
 
 impl Description {
-    pub async fn read(connection: &mut Connection, relation: &Relation) -> Result<Self> {
+    pub async fn read(connection: &mut Connection, settings: &Settings, relation: &Relation) -> Result<Self> {
         Ok(Self {
-            shape: Shape::read(connection, [relation.oid]).await?.pop(),
-            definitions: catalog::columns(connection, relation.oid).await?,
+            shape: Shape::read(connection, settings, [relation.oid]).await?.pop(),
+            definitions: catalog::columns(connection, settings, relation.oid).await?,
             types: catalog::types(connection, relation).await?,
         })
     }

@@ -84,14 +84,14 @@ fn function(name: &str, settings: &Settings) -> String {
     let body = format!(
         include_str!("trigger.sql"),
         flag = format_args!("'highwater.recomputed_{slot}'"),
-        has_identity = has_identity(),
+        has_identity = has_identity(settings),
         inserts = inserts,
         is_captured = format_args!("{USER_TABLE} AND {kind} AND {filter}"),
         list = format_args!("'highwater.rewritten_{slot}'"),
         main = main,
         partition = Partition::sql("false"),
         prefix = format_args!("'{MESSAGE_PREFIX}{slot}'"),
-        shape = Shape::sql("pg_relation_size(l.oid) > 0"),
+        shape = Shape::sql("pg_relation_size(l.oid) > 0", settings),
         signature = signature("convert_to(item.content, 'UTF8')", "txid_current() % 4294967296"),
         slot = format_args!("'{slot}'"),
     );

@@ -181,7 +181,7 @@ impl Target {
             let entry = shared.history.entry(shape.oid);
             shape.qualified_name() == listed.to_string() && entry.is_some_and(|entry| entry.shape.has_records_of(shape))
         };
-        let shape = Shape::read(connection, [listed.oid]).await?.pop().filter(is_known);
+        let shape = Shape::read(connection, &shared.settings, [listed.oid]).await?.pop().filter(is_known);
         let is_rewritten = catalog::is_rewritten(connection, [&*listed]).await?;
         let Some(shape) = shape.filter(|_| !is_rewritten) else {
             return Err(Error::unavailable("the stream has not yet reached the table's last migration"));
@@ -189,13 +189,13 @@ impl Target {
 
         let restriction = shared.publications.restriction(connection, &listed.schema, &listed.name).await?;
         let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
-        let table = Table::new(&relation, Description::read(connection, &relation).await?, shared);
+        let table = Table::new(&relation, Description::read(connection, &shared.settings, &relation).await?, shared);
         let order = Order::of_key(&table).ok_or_else(|| {
             Error::config("the table has no key that the connector can read")
                 .with_remedy("Give it a primary key that is not deferrable, and grant SELECT on it.")
         })?;
 
-        // The relation lacks generated columns, which can be excluded too.
+        // The relation may lack generated columns, which can be excluded too.
         let entry = shared.history.entry(shape.oid);
         let filter = &shared.settings.common.columns;
         let hides_columns = entry.is_some_and(|entry| !entry.excluded_columns(&shape, filter).is_empty())

@@ -29,7 +29,8 @@ pub enum Direction {
 }
 
 impl Sorting {
-    /// That of `pg_attribute a` in `pg_index i`, as JSON. It is NULL unless the user may name all its parts.
+    /// That of `pg_attribute a` in `pg_index i`, as JSON. It is NULL unless that is a B-tree, and the user may name
+    /// all its parts.
     pub const SQL: &str = "(WITH RECURSIVE bases AS (SELECT a.atttypid AS oid \
           UNION SELECT typbasetype FROM pg_type JOIN bases USING (oid)) \
         SELECT json_build_object( \
@@ -43,7 +44,8 @@ impl Sorting {
           'is_descending', i.indoption[place] & 1 <> 0, 'has_nulls_first', i.indoption[place] & 2 <> 0) \
         FROM array_position(i.indkey::int2[], a.attnum) place JOIN pg_opclass c ON c.oid = i.indclass[place] \
           LEFT JOIN pg_collation l ON l.oid = i.indcollation[place], bases JOIN pg_type t USING (oid) \
-        WHERE typtype <> 'd' AND has_schema_privilege(typnamespace, 'USAGE') \
+        WHERE typtype <> 'd' AND opcmethod = (SELECT oid FROM pg_am WHERE amname = 'btree') \
+          AND has_schema_privilege(typnamespace, 'USAGE') \
           AND has_schema_privilege(opcnamespace, 'USAGE') \
           AND has_schema_privilege(collnamespace, 'USAGE') IS NOT false)";
 

@@ -125,7 +125,7 @@ impl<'a> Layout<'a> {
     /// The columns that the filters allow and that PostgreSQL does not send.
     pub fn generated(&self) -> impl Iterator<Item = &str> {
         let columns = self.shape.into_iter().flat_map(|shape| &shape.columns);
-        let unsent = columns.filter(|column| column.is_generated && self.index(column.number).is_none());
+        let unsent = columns.filter(|column| column.is_unsent && self.index(column.number).is_none());
         unsent
             .map(|column| column.name.as_str())
             .filter(|name| self.settings.common.columns.allows_column(&self.filtered_names, [*name]))
@@ -164,7 +164,7 @@ impl<'a> Layout<'a> {
         let Some(shape) = self.shape else { return (marked, None) };
         let primary: Option<Vec<_>> = shape.primary_key.iter().map(|number| self.index(*number)).collect();
         let is_unsent = |number: &i16| {
-            let is_generated = shape.column(*number).is_some_and(|column| column.is_generated);
+            let is_generated = shape.column(*number).is_some_and(|column| column.is_unsent);
             self.index(*number).is_none() && (is_generated || self.has_only_columns_of(&marked, shape.key()))
         };
 
