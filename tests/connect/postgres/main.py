@@ -17,6 +17,7 @@ import migrations
 import operation
 import pasted
 import snapshot
+import timeouts
 from capture import Capture
 
 
@@ -34,7 +35,7 @@ def has_passed(check):
 
 def main():
     parts = (pasted, operation, migrations, maintenance, collisions, certificates, snapshot, incremental, keys,
-             extensions, generated, debezium)
+             extensions, generated, timeouts, debezium)
     checks = [check for part in parts for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"

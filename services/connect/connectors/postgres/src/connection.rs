@@ -29,8 +29,19 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 pub const FORMATS: [&str; 5] =
     ["DateStyle = ISO", "TimeZone = 'UTC'", "IntervalStyle = iso_8601", "extra_float_digits = 3", "bytea_output = hex"];
 /// The other session settings. `row_security = off` turns rows that a policy would hide into an error.
-const SETTINGS: [&str; 4] =
-    ["row_security = off", "jit = off", "statement_timeout = 0", "idle_in_transaction_session_timeout = 0"];
+const SETTINGS: [&str; 2] = ["row_security = off", "jit = off"];
+/// Overrides the timeouts that are meant for the application, each from the version that has it.
+const TIMEOUTS: [(u32, &str); 4] = [
+    (0, "statement_timeout = 0"),
+    (0, "lock_timeout = 0"),
+    (0, "idle_in_transaction_session_timeout = 0"),
+    (17, "transaction_timeout = 0"),
+];
+/// The same for a replication session, which is not read while the task reads a snapshot or waits for the brokers.
+const REPLICATION_TIMEOUTS: [(u32, &str); 3] =
+    [(12, "wal_sender_timeout = '1min'"), (12, "tcp_user_timeout = 0"), (14, "idle_session_timeout = 0")];
+/// The SQLSTATE with which the server ends a session after `idle_session_timeout`.
+const IDLE_SESSION_TIMEOUT: &[u8] = b"57P05";
 /// A lock timeout below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
 pub const LOCK_TIMEOUT: &str = "lock_timeout = 500";
 
@@ -54,6 +65,8 @@ pub struct Connection {
     preamble: String,
     /// Whether a query was abandoned, whose responses could be mistaken for those of the next.
     is_broken: bool,
+    server: Server,
+    context: Context,
 }
 
 /// The messages from the server.
@@ -61,6 +74,8 @@ pub struct Input {
     socket: ReadHalf<Box<dyn Stream>>,
     buffer: BytesMut,
     server: String,
+    /// Whether the server has ended the session because it was idle.
+    is_expired: bool,
 }
 
 /// The bytes that an [`Input`] has received and not yet returned.
@@ -72,10 +87,33 @@ pub struct Row(pub Vec<String>);
 
 impl Connection {
     pub async fn open(server: &Server, context: &Context, is_replication: bool) -> Result<Self> {
+        let mut connection = Self::connect(server, context, is_replication).await?;
+
+        let timeouts = TIMEOUTS.iter().chain(REPLICATION_TIMEOUTS.iter().filter(|_| is_replication));
+        let known = timeouts.filter(|(since, _)| connection.version >= *since).map(|(_, setting)| *setting);
+        let settings: Vec<_> = FORMATS.into_iter().chain(SETTINGS).chain(known).collect();
+
+        // A replication command must stand alone, and its session is never shared.
+        if is_replication {
+            connection.query(&format!("SET {}", settings.join("; SET "))).await?;
+        } else {
+            connection.preamble = format!("SET LOCAL {};", settings.join("; SET LOCAL "));
+        }
+        Ok(connection)
+    }
+
+    async fn connect(server: &Server, context: &Context, is_replication: bool) -> Result<Self> {
         let (socket, output) = tokio::io::split(server.open(&context.access).await?);
-        let input = Input { socket, buffer: BytesMut::new(), server: server.to_string() };
-        let mut connection =
-            Self { input, output, version: 0, has_lock_timeout: false, preamble: String::new(), is_broken: false };
+        let mut connection = Self {
+            input: Input { socket, buffer: BytesMut::new(), server: server.to_string(), is_expired: false },
+            output,
+            version: 0,
+            has_lock_timeout: false,
+            preamble: String::new(),
+            is_broken: false,
+            server: server.clone(),
+            context: context.clone(),
+        };
 
         let name = application_name(context);
         let own = [("user", &*server.user), ("database", &server.database), ("application_name", &name)];
@@ -89,14 +127,6 @@ impl Connection {
         login
             .unwrap_or_else(|_| Err(Error::unavailable("the login timed out")))
             .map_err(|error| error.about(server))?;
-
-        // A replication command must stand alone, and its session is never shared.
-        let settings = [&FORMATS[..], &SETTINGS].concat();
-        if is_replication {
-            connection.query(&format!("SET {}", settings.join("; SET "))).await?;
-        } else {
-            connection.preamble = format!("SET LOCAL {};", settings.join("; SET LOCAL "));
-        }
         Ok(connection)
     }
 
@@ -175,6 +205,20 @@ impl Connection {
 
     /// Like [`Self::query`], without a timeout.
     pub async fn query_patiently(&mut self, sql: &str) -> Result<Vec<Row>> {
+        let rows = self.exchange(sql).await;
+        if !self.input.is_expired {
+            return rows;
+        }
+
+        // Only a setting of the session could turn that timeout off. No transaction was open, and `sql` has not run.
+        let Self { input, output, .. } = Self::connect(&self.server, &self.context, false).await?;
+        self.input = input;
+        self.output = output;
+        self.is_broken = false;
+        self.exchange(sql).await
+    }
+
+    async fn exchange(&mut self, sql: &str) -> Result<Vec<Row>> {
         self.submit(sql).await?;
 
         // The flag stays set if this future is dropped before all responses are read.
@@ -241,7 +285,11 @@ impl Input {
 
         self.buffer.advance(5);
         let body = self.buffer.split_to(length - 4).freeze();
-        if tag == b'E' { Err(server_error(&body)) } else { Ok(Some((tag, body))) }
+        if tag == b'E' {
+            self.is_expired = report_field(&body, b'C') == IDLE_SESSION_TIMEOUT;
+            return Err(server_error(&body));
+        }
+        Ok(Some((tag, body)))
     }
 
     pub fn backlog(&self) -> Backlog<'_> {
@@ -310,8 +358,13 @@ pub fn malformed(what: impl Display) -> Error {
     Error::failed(format_args!("invalid response from PostgreSQL: {what}"))
 }
 
+/// A field of an ErrorResponse or a NoticeResponse. It is empty if the message lacks it.
+fn report_field(body: &[u8], code: u8) -> &[u8] {
+    body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default()
+}
+
 fn server_error(body: &[u8]) -> Error {
-    let field = |code| body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default();
+    let field = |code| report_field(body, code);
     let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(field(code)));
     let error = explain_state(&state, format!("{message} {detail}").trim_end());
 

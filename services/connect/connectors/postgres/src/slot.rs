@@ -14,7 +14,7 @@ use crate::connection::{Connection, Input, application_name};
 use crate::pgoutput::{Lsn, status_update};
 use crate::settings::Settings;
 
-/// The longest time between status updates. The server's default `wal_sender_timeout` is a minute.
+/// The longest time between status updates. The session's `wal_sender_timeout` is a minute.
 const STATUS_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// How often, and how far apart, a slot is looked at while its last reader ends.
 const RELEASE_CHECKS_MAX: u32 = 50;

@@ -11,6 +11,7 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::catalog::{self, Listed, Scope};
+use crate::connection::LOCK_TIMEOUT;
 use crate::exclusions;
 use crate::pgoutput::Lsn;
 use crate::publication::unpublished_operation;
@@ -179,7 +180,8 @@ async fn set_identities(shared: &mut Shared) -> Result<Problems> {
 
         let (differing, clause) = identity_change(&table, identity);
         for row in connection.query(&differing).await? {
-            let sql = format!("ALTER TABLE ONLY {} REPLICA IDENTITY {clause}", row.text(0));
+            // The application's statements queue behind one that waits for the table's lock.
+            let sql = format!("SET LOCAL {LOCK_TIMEOUT}; ALTER TABLE ONLY {} REPLICA IDENTITY {clause}", row.text(0));
             if let Err(error) = connection.query(&sql).await {
                 problems.insert(name.clone(), error.about(format_args!("cannot set the replica identity of {name}")));
             }

@@ -1,0 +1,55 @@
+"""Timeouts that are meant for the application do not interrupt capture, and capture causes none."""
+
+import time
+
+import psycopg
+from capture import Capture, on_postgres18
+from harness import wait_for
+from operation import ITEMS
+
+TIMEOUTS = ["statement_timeout", "lock_timeout", "transaction_timeout", "idle_in_transaction_session_timeout",
+            "idle_session_timeout", "wal_sender_timeout", "tcp_user_timeout"]
+TIMEOUT_SECONDS = 0.5
+
+
+@on_postgres18
+def no_timeout_of_the_server_restarts_the_task(it: Capture) -> None:
+    def walsenders() -> list[tuple]:
+        return it.sql("SELECT pid FROM pg_stat_replication")
+
+    it.sql(f"{ITEMS} CREATE TABLE notes (note text); CREATE ROLE capture SUPERUSER LOGIN PASSWORD 'secret'")
+    for timeout in TIMEOUTS:
+        it.sql(f"ALTER ROLE capture SET {timeout} = '{TIMEOUT_SECONDS}s'")
+
+    # The new slot waits for a lock on this transaction.
+    with psycopg.connect(it.database.uri) as application:
+        application.execute("SELECT txid_current()")
+        it.start({"database.user": "capture", "status.update.interval.ms": 2000})
+        wait_for("the slot", lambda: it.sql("SELECT 1 FROM pg_replication_slots"))
+        first = walsenders()
+        time.sleep(4 * TIMEOUT_SECONDS)
+    it.expect("items", [("r", 1)])
+
+    # The server is in the middle of a transaction that nobody reads.
+    with psycopg.connect(it.database.uri) as application:
+        application.execute("INSERT INTO notes SELECT repeat('x', 1000) FROM generate_series(1, 20000)")
+        application.execute("INSERT INTO items VALUES (2)")
+        it.worker.pause()
+    time.sleep(4 * TIMEOUT_SECONDS)
+    it.worker.resume()
+    it.expect("items", [("r", 1), ("c", 2)])
+    assert walsenders() == first, it.worker.log()
+
+
+def setting_an_identity_does_not_block_the_application(it: Capture) -> None:
+    """The connector waited for the table's lock, and every other statement behind it."""
+    it.sql(ITEMS)
+    with psycopg.connect(it.database.uri) as report:
+        report.execute("TABLE items")
+        it.start({"replica.identity.autoset.values": "public.items:FULL"})
+        wait_for("the connector's attempt", lambda: it.sql("SELECT 1 FROM pg_locks WHERE NOT granted"))
+        it.sql("SET lock_timeout = '5s'; UPDATE items SET id = 2")
+    it.expect("items", [("r", 2)])
+
+
+CHECKS = [no_timeout_of_the_server_restarts_the_task, setting_an_identity_does_not_block_the_application]
