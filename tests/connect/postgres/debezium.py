@@ -20,6 +20,10 @@ MODES = {
               "hstore.handling.mode": "map", "include.unknown.datatypes": True, "provide.transaction.metadata": True},
     "plain": {"decimal.handling.mode": "double", "time.precision.mode": "connect", "tombstones.on.delete": False,
               "column.exclude.list": r"public\.every\.a_.*", "message.key.columns": "public.without_key:a"},
+    "isostring": {"time.precision.mode": "isostring"},
+    # The first column has the year 1, which is out of range. Debezium fails at a delete that lacks the others.
+    "nanoseconds": {"time.precision.mode": "nanoseconds",
+                    "column.exclude.list": "public.every.ts,public.required.(day|d_ts)"},
 }
 TOPICS = ["public.every", "public.required", "public.Wide_Key", "public.with_before", "public.without_key", "message",
           "transaction"]

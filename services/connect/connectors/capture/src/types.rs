@@ -25,6 +25,10 @@ pub enum Unit {
     Millis,
     /// Microseconds.
     Micros,
+    /// Nanoseconds.
+    Nanos,
+    /// Text in ISO 8601.
+    Iso,
 }
 
 /// `binary.handling.mode`.
@@ -65,6 +69,8 @@ impl Unit {
         match config.string("time.precision.mode") {
             "connect" => Self::Connect,
             "microseconds" => Self::Micros,
+            "nanoseconds" => Self::Nanos,
+            "isostring" => Self::Iso,
             _ if digits <= 3 => Self::Millis,
             _ => Self::Micros,
         }
@@ -76,6 +82,8 @@ impl Unit {
             Self::Connect => Kind::Time.into(),
             Self::Millis => named(Kind::Int32, "time.Time"),
             Self::Micros => named(Kind::Int64, "time.MicroTime"),
+            Self::Nanos => named(Kind::Int64, "time.NanoTime"),
+            Self::Iso => named(Kind::String, "time.IsoTime"),
         }
     }
 
@@ -85,6 +93,8 @@ impl Unit {
             Self::Connect => Kind::Timestamp.into(),
             Self::Millis => named(Kind::Int64, "time.Timestamp"),
             Self::Micros => named(Kind::Int64, "time.MicroTimestamp"),
+            Self::Nanos => named(Kind::Int64, "time.NanoTimestamp"),
+            Self::Iso => named(Kind::String, "time.IsoTimestamp"),
         }
     }
 }

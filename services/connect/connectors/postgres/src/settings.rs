@@ -70,7 +70,14 @@ const OWN_KEYS: &[Key] = &[
     Key::new("money.fraction.digits", KeyType::Integer(0, 10), "The scale of `money`.").default("2"),
     Key::new(
         "time.precision.mode",
-        KeyType::Choice(&["adaptive", "adaptive_time_microseconds", "microseconds", "connect"]),
+        KeyType::Choice(&[
+            "adaptive",
+            "adaptive_time_microseconds",
+            "microseconds",
+            "nanoseconds",
+            "isostring",
+            "connect",
+        ]),
         "The types of dates, times and timestamps without a zone.",
     )
     .default("adaptive"),

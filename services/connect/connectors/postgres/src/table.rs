@@ -23,6 +23,9 @@ use crate::shape::Shape;
 use crate::task::Shared;
 use crate::types::{Extension, Mapping, SqlType};
 
+const OUT_OF_RANGE_REMEDY: &str = "For a number, set decimal.handling.mode=string. For a timestamp, change \
+                                   time.precision.mode. Otherwise exclude the column.";
+
 /// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
     /// The OID as text, which survives a rename.
@@ -287,7 +290,7 @@ impl Table {
                 Cell::Unchanged => column.placeholder.clone(),
                 Cell::Text(text) => column.mapping.value(text).ok_or_else(|| {
                     Error::data(format_args!("a value of {}.{} is out of range", self.name(), column.field))
-                        .with_remedy("For a number, set decimal.handling.mode=string. Otherwise exclude the column.")
+                        .with_remedy(OUT_OF_RANGE_REMEDY)
                 })?,
             };
             if matches!(value, Value::Null) && row[column.index] != Cell::Null {
