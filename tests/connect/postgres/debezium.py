@@ -13,7 +13,8 @@ from servers import JavaWorker, Worker, consume, wait_for_messages
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
 COMMON = {"plugin.name": "pgoutput", "skipped.operations": "none", "key.converter": JSON, "value.converter": JSON,
-          "value.converter.replace.null.with.default": False, "extended.headers.enabled": False}
+          "value.converter.replace.null.with.default": False, "extended.headers.enabled": False,
+          "include.unknown.datatypes": False}
 MODES = {
     "usual": {},
     "texts": {"decimal.handling.mode": "string", "interval.handling.mode": "string", "binary.handling.mode": "hex",

@@ -28,7 +28,6 @@ def vectors_and_geometries_are_mapped_on_request(it: Capture) -> None:
                                      '{{{WITH_SRID}:NULL}}')""")
     it.start()
     it.expect("t", [("r", 1)])
-    it.expect_warnings("omitted_column", {"public.t"})
 
     it.stop()
     it.start({"include.extension.datatypes": True})
@@ -38,7 +37,9 @@ def vectors_and_geometries_are_mapped_on_request(it: Capture) -> None:
     mapped = {"id": 2, "v": [1, -2e-05], "h": [0.5], "s": {"dimensions": 9, "vector": [[1, 2.5], [7, 1]]},
               "g": spatial(BIG_ENDIAN, None) | {"extensions": None}, "places": [spatial(WITH_SRID, 4326), None]}
     rows = [event["after"] for event in it.events("t")]
-    assert rows == [{"id": 1}, None, mapped], rows
+    texts = {"id": 1, "v": "[1,-2e-05]", "h": "[0.5]", "s": "{1:2.5,7:1}/9", "g": BIG_ENDIAN,
+             "places": f"{{{WITH_SRID}:NULL}}"}
+    assert rows == [texts, None, mapped], rows
 
 
 CHECKS = [vectors_and_geometries_are_mapped_on_request]

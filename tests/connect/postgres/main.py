@@ -7,6 +7,7 @@ from contextlib import ExitStack
 
 import certificates
 import collisions
+import completeness
 import debezium
 import extensions
 import generated
@@ -35,7 +36,7 @@ def has_passed(check):
 
 def main():
     parts = (pasted, operation, migrations, maintenance, collisions, certificates, snapshot, incremental, keys,
-             extensions, generated, timeouts, debezium)
+             extensions, generated, timeouts, completeness, debezium)
     checks = [check for part in parts for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"

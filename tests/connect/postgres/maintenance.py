@@ -126,13 +126,6 @@ def a_filter_that_backtracks_too_much_publishes_nothing(it: Capture) -> None:
     expect_hidden(it, "public.users")
 
 
-def a_key_that_can_lose_digits_has_a_warning(it: Capture) -> None:
-    it.sql(f"""CREATE TABLE coarse (at timestamp(3) PRIMARY KEY); CREATE TABLE fine (at timestamp PRIMARY KEY);
-               INSERT INTO coarse VALUES (now()); INSERT INTO fine VALUES (now()); {PUBLICATION}""")
-    it.start({"time.precision.mode": "connect"})
-    it.expect_warnings("other", {"keys of public.fine"})
-
-
 def objects_that_are_gone_do_not_stop_a_connector_that_is_behind(it: Capture) -> None:
     it.sql(USERS)
     it.start(KEYS)
@@ -237,4 +230,4 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
           a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column,
           a_reset_asks_for_a_replacement, an_unrecognized_copy_has_one_warning,
-          a_key_that_can_lose_digits_has_a_warning, a_filter_that_backtracks_too_much_publishes_nothing]
+          a_filter_that_backtracks_too_much_publishes_nothing]

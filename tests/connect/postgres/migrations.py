@@ -270,7 +270,7 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
     it.sql(f"ALTER TABLE other SET UNLOGGED; CREATE TABLE new {COLUMNS}; ALTER TABLE new SET UNLOGGED")
 
     it.sql("CREATE UNIQUE INDEX i ON t (id); ALTER TABLE t REPLICA IDENTITY USING INDEX i; DROP INDEX i; DELETE FROM t")
-    it.expect_warnings("uncaptured_table", {"public.t"})
+    it.expect_failure("rows of public.t were updated or deleted")
 
 
 CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,

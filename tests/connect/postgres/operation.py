@@ -92,7 +92,7 @@ def a_lost_slot_fails_loudly(it):
 
 def no_publication_breaks_the_applications_updates(it):
     it.sql("CREATE TABLE early (id int); CREATE TABLE loses_key (id int PRIMARY KEY); INSERT INTO early VALUES (1)")
-    it.start()
+    it.start({"incomplete.tables": "public.(early|late|loses_key)"})
     it.expect("early", [("r", 1)])
     it.sql("CREATE TABLE late (id int); CREATE TABLE late_with_key (id int PRIMARY KEY);"
            "ALTER TABLE loses_key DROP CONSTRAINT loses_key_pkey")

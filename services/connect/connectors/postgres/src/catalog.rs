@@ -3,7 +3,7 @@
 //! The *filters* are the include and exclude lists for schemas and tables. A *view* is a transaction's MVCC snapshot.
 //! OIDs below 16384 belong to built-in objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use highwater_connect_api::{Error, Pattern, Result};
@@ -12,7 +12,7 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::connection::{Connection, Row};
-use crate::pgoutput::{Attribute, Relation};
+use crate::pgoutput::Attribute;
 use crate::settings::{Settings, SnapshotMode};
 use crate::snapshot::Sorting;
 use crate::types::SqlType;
@@ -170,6 +170,27 @@ pub async fn larger_than(
     connection.query_patiently(&sql).await?.iter().map(|row| row.parse(0)).collect()
 }
 
+/// By table, how many of its rows were updated or deleted according to the server's statistics, apart from the
+/// operations that are skipped. A crash resets the counts, and they include transactions that were rolled back.
+pub async fn write_counts(
+    connection: &mut Connection,
+    settings: &Settings,
+    tables: &[Listed],
+) -> Result<BTreeMap<u32, u64>> {
+    let mut count = "0".to_owned();
+    for (operation, statistic) in [("u", "updated"), ("d", "deleted")] {
+        if !settings.common.skips(operation) {
+            count += &format!(" + pg_stat_get_tuples_{statistic}(coalesce(relid::oid, t))");
+        }
+    }
+
+    let oids = tables.iter().map(|table| table.oid.to_string()).collect::<Vec<_>>().join(",");
+    let sql = format!(
+        "SELECT t, sum({count}) FROM unnest('{{{oids}}}'::oid[]) t LEFT JOIN pg_partition_tree(t) ON true GROUP BY t"
+    );
+    connection.query(&sql).await?.iter().map(|row| Ok((row.parse(0)?, row.parse(1)?))).collect()
+}
+
 /// The plain names of `table.include.list` that are not among `tables`, or all its entries if nothing matches.
 pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Error)>> {
     let mut missing = Vec::new();
@@ -259,9 +280,20 @@ pub async fn columns(connection: &mut Connection, settings: &Settings, table: u3
     connection.query(&sql).await?.iter().map(definition).collect()
 }
 
+/// Whether the publication names the columns of a table.
+pub async fn has_column_list(connection: &mut Connection, settings: &Settings, table: u32) -> Result<bool> {
+    let sql = format!(
+        "SELECT FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid \
+         WHERE pubname = {} AND prrelid = {table} AND to_jsonb(r) ->> 'prattrs' IS NOT NULL",
+        escape_literal(&settings.publication)
+    );
+    Ok(!connection.query(&sql).await?.is_empty())
+}
+
 /// The type of each column, with domains resolved.
-pub async fn types(connection: &mut Connection, relation: &Relation) -> Result<Vec<SqlType>> {
-    let oids: String = relation.columns.iter().map(|column| format!("{},", column.type_oid)).collect();
+pub async fn types(connection: &mut Connection, columns: &[Attribute]) -> Result<Vec<SqlType>> {
+    let oids: BTreeSet<_> = columns.iter().map(|column| column.type_oid).collect();
+    let oids: String = oids.iter().map(|oid| format!("{oid},")).collect();
     let sql = format!(
         "WITH RECURSIVE used AS (SELECT unnest(ARRAY[{oids}0]::oid[]) AS oid \
            UNION SELECT unnest(ARRAY[typbasetype, typelem]) FROM pg_type JOIN used USING (oid)) \
@@ -272,7 +304,7 @@ pub async fn types(connection: &mut Connection, relation: &Relation) -> Result<V
 
     let rows = connection.query(&sql).await?;
     let rows: BTreeMap<_, _> = rows.iter().map(|row| (row.text(0), row)).collect();
-    relation.columns.iter().map(|column| resolve_type(column, &rows)).collect()
+    columns.iter().map(|column| resolve_type(column, &rows)).collect()
 }
 
 /// Follows a column's domains and arrays to the type of its values. `rows` are those that [`types`] selects, by OID.

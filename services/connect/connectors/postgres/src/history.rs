@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings};
 use highwater_connect_capture::incremental::Incremental;
-use highwater_connect_capture::{ExcludedNames, Filter};
+use highwater_connect_capture::{Common, ExcludedNames, Filter};
 use serde_json::json;
 
 pub use self::entry::{Entry, Migration};
@@ -22,6 +22,7 @@ use self::entry::{Gap, Selection};
 pub use self::lineage::{Origins, has_excluded_origin};
 use crate::pgoutput::{Begin, Lsn};
 use crate::shape::Shape;
+use crate::types::{UNKNOWN_KEY, sends_unknown};
 
 /// The most tables that are remembered after they were dropped or are no longer captured.
 const DEPARTED_MAX: usize = 1024;
@@ -83,10 +84,15 @@ impl History {
 
     /// Adds a table that the first survey has found. Nothing says which of two such tables is the copy.
     pub fn adopt(&mut self, shape: Shape, lsn: Lsn, columns: &Filter) {
-        if self.predecessor(shape.oid, &shape.schema, &shape.name).is_some() {
+        let oid = shape.oid;
+        if self.predecessor(oid, &shape.schema, &shape.name).is_some() {
             self.observe(shape, lsn, None, columns);
         } else {
             self.record(shape, Origins::new(), lsn, None, columns);
+        }
+
+        if let Some(entry) = self.entries.get_mut(&oid) {
+            entry.write_count = None;
         }
     }
 
@@ -150,9 +156,19 @@ impl History {
     }
 
     /// Notes how a table is published and filtered. Older records lack what a change of either adds.
-    pub fn observe_selection(&mut self, oid: u32, memberships: Vec<u32>, columns: &Filter) {
+    pub fn observe_selection(
+        &mut self,
+        oid: u32,
+        memberships: Vec<u32>,
+        unknown_types: &BTreeSet<u32>,
+        common: &Common,
+    ) {
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        let selection = Selection { excluded_columns: entry.excluded_columns(&entry.shape, columns), memberships };
+        let selection = Selection {
+            excluded_columns: entry.excluded_columns(&entry.shape, &common.columns),
+            memberships,
+            sends_unknown: Some(sends_unknown(&common.config)),
+        };
         if entry.selection.as_ref() == Some(&selection) {
             return;
         }
@@ -162,7 +178,13 @@ impl History {
 
         let is_captured =
             |number: &i16| entry.shape.column(*number).is_some() && !selection.excluded_columns.contains(number);
-        if earlier.excluded_columns.iter().any(is_captured) {
+        let has_unknown = entry
+            .shape
+            .streamed()
+            .any(|column| unknown_types.contains(&column.type_oid) && is_captured(&column.number));
+        let has_sent_unknown = earlier.sends_unknown.unwrap_or_else(|| common.config.boolean(UNKNOWN_KEY));
+        let gains_unknown = has_unknown && !has_sent_unknown && sends_unknown(&common.config);
+        if gains_unknown || earlier.excluded_columns.iter().any(is_captured) {
             self.note_gap(oid, "a column is no longer excluded", false);
         }
         if earlier.memberships != selection.memberships {
@@ -185,6 +207,21 @@ impl History {
             let reason = "it or its schema has left the publication for a time";
             self.note_gap(oid, reason, false);
             self.note_extra_rows(oid, reason);
+        }
+    }
+
+    /// Notes how many rows of a table were updated or deleted so far. `are_missed` says whether the stream lacks them.
+    pub fn observe_writes(&mut self, oid: u32, count: u64, are_missed: bool) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        let earlier = entry.write_count.replace(count);
+
+        // The trigger may have reported a new identity since the count, and with it the gap.
+        let are_missed = are_missed && !entry.shape.has_identity;
+        let has_grown = earlier.is_some_and(|earlier| count > earlier);
+        let has_missed_writes = are_missed && (entry.has_missed_writes || has_grown);
+        if has_missed_writes != entry.has_missed_writes || are_missed && earlier != Some(count) {
+            entry.has_missed_writes = has_missed_writes;
+            self.changed.insert(oid);
         }
     }
 
@@ -309,6 +346,7 @@ impl History {
             entry.since = Lsn(0);
             entry.selection = None;
             entry.looked_up_at = None;
+            entry.write_count = None;
             entry.schema_memberships.clear();
             entry.shape.storage = None;
             entry.shape.listings.clear();
@@ -365,7 +403,11 @@ impl History {
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
         self.departed.remove(&shape.oid);
-        let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
+        let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry {
+            shape: shape.clone(),
+            write_count: Some(0),
+            ..Entry::default()
+        });
 
         let old_name = entry.shape.qualified_name();
         if old_name != shape.qualified_name() {

@@ -43,6 +43,11 @@ const OWN_KEYS: &[Key] = &[
         KeyType::List,
         "Replica identities to set, as `TABLE:FULL`, or with `DEFAULT`, `NOTHING` or `INDEX NAME`.",
     ),
+    Key::new(
+        "incomplete.tables",
+        KeyType::List,
+        "Patterns for the tables whose records may lack updates and deletes, or have rounded keys.",
+    ),
     Key::new("schema.include.list", KeyType::List, "Patterns for the schemas to capture.")
         .aliases(&["schema.whitelist"]),
     Key::new("schema.exclude.list", KeyType::List, "Patterns for the schemas to leave out.")
@@ -85,7 +90,11 @@ const OWN_KEYS: &[Key] = &[
         .default("numeric"),
     Key::new("hstore.handling.mode", KeyType::Choice(&["json", "map"]), "The type of `hstore`.").default("json"),
     Key::new("include.extension.datatypes", KeyType::Boolean, "Whether PostGIS and pgvector get Debezium's types."),
-    Key::new("include.unknown.datatypes", KeyType::Boolean, "Whether columns of other types are sent as binary text."),
+    Key::new(
+        "include.unknown.datatypes",
+        KeyType::Boolean,
+        "Columns of other types are sent as strings. With `true` they are bytes, and with `false` left out.",
+    ),
     Key::new("unavailable.value.placeholder", KeyType::String, "Stands for a large value that has not changed.")
         .default("__debezium_unavailable_value"),
     Key::ignored("plugin.name", "The slot always uses `pgoutput`."),
@@ -112,6 +121,7 @@ pub struct Settings {
     pub publication: String,
     pub snapshot_mode: SnapshotMode,
     pub messages: Filter,
+    incomplete_tables: Vec<Pattern>,
     pub status_interval: Duration,
     /// For a table, the replica identity to give it.
     pub identities: Vec<(Pattern, Identity)>,
@@ -152,6 +162,7 @@ impl Settings {
                 _ => SnapshotMode::NoData,
             },
             messages: Filter::new(config, "message.prefix")?,
+            incomplete_tables: patterns("incomplete.tables", config.list("incomplete.tables"))?,
             status_interval: Duration::from_millis(config.integer("status.update.interval.ms")),
             identities: identities(config)?,
         })
@@ -160,6 +171,11 @@ impl Settings {
     /// The names of the publication for all changes, and of the one for inserts.
     pub fn publications(&self) -> [String; 2] {
         [self.publication.clone(), format!("{}{INSERTS_SUFFIX}", self.publication)]
+    }
+
+    /// Whether the user has accepted that a table's records are incomplete.
+    pub fn accepts_gaps(&self, table: &str) -> bool {
+        self.incomplete_tables.iter().any(|pattern| pattern.selects(table))
     }
 
     /// A hash of the keys that choose tables.

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use highwater_connect_api::Result;
+use highwater_connect_net::postgres::quote;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{ANCESTORS, has_identity, is_unsent};
@@ -185,6 +186,20 @@ impl Shape {
             return Some(("identifies deleted rows by an index that is not its primary key", remedy));
         }
         None
+    }
+
+    /// What gives a table a replica identity with which its updates are published.
+    pub fn identity_remedy(&self) -> String {
+        let alter = format!("ALTER TABLE {}.{} REPLICA IDENTITY", quote(&self.schema), quote(&self.name));
+        let scope = if self.partitions.is_empty() { "" } else { ", and the same for each partition" };
+        let has_key = !self.primary_key.is_empty() && !self.is_key_deferrable;
+        if has_key {
+            format!("Run `{alter} DEFAULT`{scope}.")
+        } else if self.columns.iter().any(|column| column.is_unsent) {
+            format!("Add a primary key that is not deferrable, and run `{alter} DEFAULT`{scope}.")
+        } else {
+            format!("Add a primary key, or run `{alter} FULL`{scope}.")
+        }
     }
 
     /// The table as the stream would describe it, with the columns that `is_published` accepts.

@@ -11,13 +11,15 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::catalog::{self, Listed, Scope};
-use crate::connection::LOCK_TIMEOUT;
+use crate::connection::{Connection, LOCK_TIMEOUT};
 use crate::exclusions;
 use crate::pgoutput::Lsn;
 use crate::publication::unpublished_operation;
-use crate::settings::{Identity, SnapshotMode};
+use crate::settings::{Identity, Settings, SnapshotMode};
 use crate::shape::{Shape, is_attached};
+use crate::table::{Description, Table};
 use crate::task::Shared;
+use crate::types::Mapping;
 
 /// The captured tables at some moment between two positions.
 pub struct Survey {
@@ -30,6 +32,9 @@ pub struct Survey {
     /// The administrator's entries in the publications, by table.
     memberships: BTreeMap<u32, Vec<u32>>,
     schema_memberships: BTreeMap<u32, Vec<String>>,
+    write_counts: BTreeMap<u32, u64>,
+    /// The OIDs of the columns' types that have no mapping of their own.
+    unknown_types: BTreeSet<u32>,
 }
 
 /// Why tables are not captured, by their names.
@@ -43,6 +48,7 @@ impl Survey {
         let start = connection.query_one(position).await?.parse(0)?;
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
+        let write_counts = catalog::write_counts(connection, settings, &published).await?;
         let shapes = Shape::read(connection, settings, published.iter().map(|table| table.oid)).await?;
 
         let names = catalog::literals(&publications.names);
@@ -55,19 +61,16 @@ impl Survey {
         let late = connection.query(&sql).await?.iter().map(|row| row.parse(0)).collect::<Result<_>>()?;
         let memberships = publications.memberships(connection, settings).await?;
         let schema_memberships = publications.schema_memberships(connection).await?;
+        let unknown_types = unknown_types(connection, settings, &shapes).await?;
         let end = connection.query_one(position).await?.parse(0)?;
 
         for table in &wanted {
-            let problem = if published.binary_search_by_key(&table.oid, |table| table.oid).is_err() {
-                Error::config(format_args!("table {table} is not in publication {}", settings.publication))
-                    .with_remedy("Add it, or leave it out with table.include.list.")
-            } else if !table.has_identity {
-                Error::config(format_args!("updates and deletes of {table} are not captured"))
-                    .with_remedy("Give it a primary key that is not deferrable, or REPLICA IDENTITY FULL.")
-            } else {
-                continue;
-            };
-            problems.entry(table.to_string()).or_insert(problem);
+            if published.binary_search_by_key(&table.oid, |table| table.oid).is_err() {
+                let problem =
+                    Error::config(format_args!("table {table} is not in publication {}", settings.publication))
+                        .with_remedy("Add it, or leave it out with table.include.list.");
+                problems.entry(table.to_string()).or_insert(problem);
+            }
         }
 
         let names = published.iter().map(|table| (table.schema.as_str(), table.name.as_str()));
@@ -83,7 +86,7 @@ impl Survey {
         for (table, problem) in &problems {
             context.warnings.raise(WarningKind::UncapturedTable, table, problem);
         }
-        Ok(Self { start, end, shapes, late, memberships, schema_memberships })
+        Ok(Self { start, end, shapes, late, memberships, schema_memberships, write_counts, unknown_types })
     }
 
     /// Adds the tables that the history lacks, without waiting for the stream. `gap` is why they need a snapshot.
@@ -100,14 +103,16 @@ impl Survey {
     }
 
     /// Compares the survey with the history. The stream must have reached [`Self::end`].
-    pub fn apply(mut self, shared: &mut Shared) {
+    pub fn apply(&mut self, shared: &mut Shared) {
         let Shared { history, settings, newly_published, .. } = shared;
         let captured = self.shapes.iter().map(|shape| shape.oid).collect();
-        for shape in self.shapes {
+        for shape in &self.shapes {
             let oid = shape.oid;
             let is_new = history.entry(oid).is_none();
-            history.observe(shape, self.start, None, &settings.common.columns);
-            history.observe_selection(oid, self.memberships.remove(&oid).unwrap_or_default(), &settings.common.columns);
+            history.observe(shape.clone(), self.start, None, &settings.common.columns);
+            history.observe_writes(oid, self.write_counts.remove(&oid).unwrap_or(0), misses_writes(shape, settings));
+            let memberships = self.memberships.remove(&oid).unwrap_or_default();
+            history.observe_selection(oid, memberships, &self.unknown_types, &settings.common);
             history.observe_schemas(oid, self.schema_memberships.remove(&oid).unwrap_or_default());
 
             let is_ours = newly_published.remove(&oid);
@@ -121,6 +126,34 @@ impl Survey {
         }
         history.retain(&captured, self.start, |shape| settings.common.captures(&shape.schema, &shape.name));
     }
+
+    /// Fails if a table has had updates or deletes that the stream lacks, and would have more.
+    pub fn check_writes(&self, shared: &Shared) -> Result<()> {
+        let has_missed = |shape: &&Shape| {
+            misses_writes(shape, &shared.settings)
+                && shared.history.entry(shape.oid).is_some_and(|entry| entry.has_missed_writes)
+        };
+        let Some(shape) = self.shapes.iter().find(has_missed) else { return Ok(()) };
+
+        let name = shape.qualified_name();
+        let cause =
+            format!("rows of {name} were updated or deleted, which its replica identity does not let PostgreSQL send");
+        let remedy = format!("{} To capture only its inserts, add it to incomplete.tables.", shape.identity_remedy());
+        Err(Error::config(cause).with_remedy(remedy))
+    }
+}
+
+async fn unknown_types(connection: &mut Connection, settings: &Settings, shapes: &[Shape]) -> Result<BTreeSet<u32>> {
+    let columns: Vec<_> = shapes.iter().flat_map(|shape| shape.relation(|_| true).columns).collect();
+    let types = catalog::types(connection, &columns).await?;
+    let unknown = columns.iter().zip(&types).filter(|(_, ty)| Mapping::known(ty, &settings.config).is_none());
+    Ok(unknown.map(|(column, _)| column.type_oid).collect())
+}
+
+/// Whether the stream lacks a table's updates and deletes, and the user has not accepted that.
+fn misses_writes(shape: &Shape, settings: &Settings) -> bool {
+    let name = shape.qualified_name();
+    !shape.has_identity && !settings.accepts_gaps(&name) && !settings.common.is_signal_table(&name)
 }
 
 /// Brings the publications up to date. A table that cannot be published does not hold up the others.
@@ -190,24 +223,43 @@ async fn set_identities(shared: &mut Shared) -> Result<Problems> {
     Ok(problems)
 }
 
-/// Fails if excluded rows would be captured, or if changes would lack their primary key and that is not tolerated.
+/// Fails if excluded rows would be captured, if changes would lack their primary key and that is not tolerated, or if
+/// the snapshot would lack a column.
 pub async fn check_tables(shared: &mut Shared) -> Result<()> {
     let Shared { connection, settings, publications, .. } = shared;
     let tables = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
     if let Some(problem) = exclusions::bypassed(connection, settings, &tables).await? {
         return Err(problem);
     }
-    if tolerates_errors(&settings.config) {
-        return Ok(());
-    }
 
-    for shape in Shape::read(connection, settings, tables.iter().map(|table| table.oid)).await? {
+    let shapes = Shape::read(connection, settings, tables.iter().map(|table| table.oid)).await?;
+    for shape in shapes.iter().filter(|_| !tolerates_errors(&settings.config)) {
         let name = shape.qualified_name();
         if let Some((problem, remedy)) = shape.key_problem().filter(|_| settings.common.key_columns(&name).is_none()) {
             return Err(Error::config(format_args!("table {name} {problem}")).with_remedy(remedy));
         }
     }
+
+    for shape in shapes.iter().filter(|shape| shape.columns.iter().any(|column| column.is_unsent)) {
+        if let Some(listed) = tables.iter().find(|table| table.oid == shape.oid) {
+            check_generated(shared, listed, shape).await?;
+        }
+    }
     Ok(())
+}
+
+/// Fails if the snapshot would stop at a row of a table that has generated columns.
+async fn check_generated(shared: &mut Shared, listed: &Listed, shape: &Shape) -> Result<()> {
+    let Shared { connection, settings, .. } = shared;
+    let is_read =
+        settings.snapshot_mode != SnapshotMode::NoData && settings.common.snapshot_tables.allows(&listed.to_string());
+    if !is_read || connection.query(&format!("SELECT FROM {} LIMIT 1", listed.sql())).await?.is_empty() {
+        return Ok(());
+    }
+
+    let relation = shape.relation(|_| true);
+    let description = Description::read(connection, settings, &relation).await?;
+    Table::new(&relation, description, shared).check_columns()
 }
 
 /// A query for those of a table and its partitions that lack the identity, and the clause that sets it.

@@ -21,7 +21,7 @@ use crate::pgoutput::{Cell, Relation};
 use crate::settings::Settings;
 use crate::shape::Shape;
 use crate::task::Shared;
-use crate::types::{Extension, Mapping, SqlType};
+use crate::types::{Mapping, Rounding, SqlType};
 
 const OUT_OF_RANGE_REMEDY: &str = "For a number, set decimal.handling.mode=string. For a timestamp, change \
                                    time.precision.mode. Otherwise exclude the column.";
@@ -38,6 +38,10 @@ pub struct Table {
     pub numbers: Option<Vec<i16>>,
     /// Whether its rows are unique, and the record of every change has a key.
     pub is_keyed: bool,
+    /// The generated columns that the filters allow and the stream lacks, unless the publication chooses the columns.
+    unsent: Vec<String>,
+    /// The key's columns that a mode can round, by their places, unless the user has accepted that.
+    rounded_key: Vec<(usize, Rounding)>,
     warnings: Warnings,
     key: Vec<Column>,
     value: Vec<Column>,
@@ -48,6 +52,7 @@ pub struct Description {
     shape: Option<Shape>,
     definitions: Vec<Definition>,
     types: Vec<SqlType>,
+    has_column_list: bool,
 }
 
 #[derive(Clone)]
@@ -74,12 +79,17 @@ impl Table {
             definitions: description.definitions,
             numbers: layout.numbers.clone(),
             is_keyed: false,
+            unsent: layout.generated().filter(|_| !description.has_column_list).map(str::to_owned).collect(),
+            rounded_key: Vec::new(),
             warnings: context.warnings.clone(),
             key: Vec::new(),
             value: Vec::new(),
         };
         table.add_columns(&layout, &description.types, &settings.common);
         table.build_schemas();
+        if settings.accepts_gaps(&table.name()) {
+            table.rounded_key.clear();
+        }
 
         let published = table.value.iter().map(|column| relation.columns[column.index].name.as_str());
         let columns = relation.columns.iter().map(|column| column.name.as_str());
@@ -111,7 +121,7 @@ impl Table {
     fn add_columns(&mut self, layout: &Layout, types: &[SqlType], common: &Common) {
         let config = &common.config;
         let key = layout.key(&self.warnings);
-        let mut omitted: Vec<_> = layout.generated().map(|name| format!("{name} (generated)")).collect();
+        let mut omitted = Vec::new();
         for (index, (attribute, ty)) in layout.relation.columns.iter().zip(types).enumerate() {
             let is_key = key.contains(&index);
             let is_captured = layout.is_captured(index);
@@ -120,13 +130,7 @@ impl Table {
             }
 
             // A key needs all its columns, so one of an unknown type is sent as text.
-            let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
-                if is_captured {
-                    let kind = if Extension::named(&ty.name).is_some() { "extension" } else { "unknown" };
-                    omitted.push(format!("{} (needs include.{kind}.datatypes)", attribute.name));
-                }
-                continue;
-            };
+            let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else { continue };
 
             let definition = self.definitions.iter().find(|definition| Some(definition.number) == layout.number(index));
             let column = Column {
@@ -140,7 +144,7 @@ impl Table {
             };
             if is_key {
                 self.key.push(column.clone());
-                self.maybe_report_rounded_key(&attribute.name, ty, common);
+                self.rounded_key.extend(Rounding::new(ty, config).map(|rounding| (index, rounding)));
             }
             if is_captured {
                 self.value.push(column);
@@ -153,23 +157,6 @@ impl Table {
             omitted.push(format!("{one} or {other} (field.name.adjustment.mode gives them one name)"));
         }
         self.report_omitted(&omitted);
-    }
-
-    fn maybe_report_rounded_key(&self, column: &str, ty: &SqlType, common: &Common) {
-        let (key, mode, exact_modifiers) = match ty.name.as_str() {
-            "time" | "timestamp" => ("time.precision.mode", "connect", 0..4),
-            // The upper half of the modifier is the precision.
-            "numeric" => ("decimal.handling.mode", "double", 0..(f64::DIGITS as i32 + 1) << 16),
-            _ => return,
-        };
-        if common.config.string(key) == mode && !exact_modifiers.contains(&ty.modifier) {
-            let subject = format!("keys of {}", self.name());
-            let message = format!(
-                "The {subject} can lose digits of {column} in records, so copies merge any rows whose keys differ only \
-                 there. If there can be such rows, remove {key}, drop the copies, and take a snapshot."
-            );
-            self.warnings.raise(WarningKind::Other, &subject, message);
-        }
     }
 
     fn report_omitted(&self, omitted: &[String]) {
@@ -248,11 +235,42 @@ impl Table {
         if row.len() == self.relation.columns.len() { Ok(()) } else { Err(malformed("a row does not fit its table")) }
     }
 
+    /// Fails if the record of a new row would lack a column.
+    pub fn check_columns(&self) -> Result<()> {
+        if self.unsent.is_empty() {
+            return Ok(());
+        }
+
+        let names: Vec<_> = self.unsent.iter().map(|column| format!("{}.{column}", self.name())).collect();
+        let remedy = "Leave them out with column.exclude.list, and let the copies compute them. PostgreSQL 18 sends \
+                      stored ones if the publication has publish_generated_columns = stored.";
+        let cause = format!("PostgreSQL does not send these generated columns: {}", names.join(","));
+        Err(Error::config(cause).with_remedy(remedy))
+    }
+
+    /// Fails if another row could have the same key in its records.
+    fn check_key(&self, row: &[Cell]) -> Result<()> {
+        for (index, rounding) in &self.rounded_key {
+            if row[*index].text().is_some_and(|text| rounding.changes(text)) {
+                let column = &self.relation.columns[*index].name;
+                let key = rounding.key();
+                let cause = format!("{key} rounds a key in {}.{column}, so copies would merge rows", self.name());
+                let remedy =
+                    format!("Remove {key}. If no two keys are that close, add the table to incomplete.tables.");
+                return Err(Error::config(cause).with_remedy(remedy));
+            }
+        }
+        Ok(())
+    }
+
     /// The key and the value of a new row.
     ///
     /// A required column that is null becomes optional. The row is then older than the constraint, or the value has no
     /// representation.
     pub fn new_row(&mut self, row: &[Cell]) -> Result<(Data, Value)> {
+        self.check_columns()?;
+        self.check_key(row)?;
+
         let key = self.values(&self.key, row)?;
         let value = self.values(&self.value, row)?;
 
@@ -320,7 +338,8 @@ impl Description {
         Ok(Self {
             shape: Shape::read(connection, settings, [relation.oid]).await?.pop(),
             definitions: catalog::columns(connection, settings, relation.oid).await?,
-            types: catalog::types(connection, relation).await?,
+            types: catalog::types(connection, &relation.columns).await?,
+            has_column_list: catalog::has_column_list(connection, settings, relation.oid).await?,
         })
     }
 }

@@ -54,6 +54,8 @@ pub struct Capture {
     next_survey: Instant,
     /// Whether the history may have tables that are due for a snapshot.
     has_gaps_to_check: bool,
+    /// Ends the task at the next commit, so that the offsets have its cause.
+    failure: Option<Error>,
 }
 
 /// What the snapshot and the stream both use.
@@ -122,6 +124,7 @@ impl Capture {
             retained_bytes: None,
             survey,
             has_gaps_to_check: true,
+            failure: None,
         };
         // The first view precedes every change that is made once the task is reported as running.
         capture.maybe_open_slice().await?;
@@ -254,8 +257,9 @@ impl Capture {
     /// Applies the last survey once the stream has reached it, and takes another when that is due.
     async fn maybe_survey(&mut self, now: Instant) {
         let shared = &mut self.shared;
-        if let Some(survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) {
+        if let Some(mut survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) {
             survey.apply(shared);
+            self.failure = survey.check_writes(shared).err();
         }
         if self.stream.is_none() || now < self.next_survey {
             return;
@@ -342,7 +346,7 @@ impl Source for Capture {
             {
                 stream.replication.confirm(Offset::parse(offset)?.resume);
             }
-            Ok(())
+            self.failure.take().map_or(Ok(()), Err)
         })
     }
 }
@@ -397,6 +401,8 @@ impl Shared {
     /// Begins the history if there is none, and adds the tables that changed filters have included.
     async fn first_survey(&mut self, offset: &mut Offset, problems: Problems) -> Result<Survey> {
         let survey = Survey::take(self, problems).await?;
+        survey.check_writes(self)?;
+
         let filters = self.settings.filters_hash();
         match offset.filters.replace(filters.clone()) {
             None => survey.adopt(self, None),

@@ -1,6 +1,7 @@
 //! Debezium's type for each of PostgreSQL's, and its values from their text.
 
 mod extension;
+mod rounding;
 pub mod syntax;
 mod time;
 
@@ -8,10 +9,13 @@ use highwater_connect_api::Config;
 use highwater_connect_api::model::{DECIMAL_DIGITS_MAX, Decimal, Field, Kind, SchemaBuilder, Type, Value};
 use highwater_connect_capture::types::{DecimalMode, Form, bits, decimal_text, enumeration, named, versioned};
 
-pub use self::extension::Extension;
+use self::extension::Extension;
+pub use self::rounding::Rounding;
 use self::time::Temporal;
 use crate::shape;
 
+/// The key for the types that have no mapping of their own.
+pub const UNKNOWN_KEY: &str = "include.unknown.datatypes";
 /// What Debezium sends for an unchanged array of UUIDs, with the default placeholder.
 const UUID_PLACEHOLDER: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
@@ -67,6 +71,15 @@ pub enum Mapping {
 impl Mapping {
     /// The mapping for a type, or `None` if its columns are left out.
     pub fn new(ty: &SqlType, config: &Config) -> Option<Self> {
+        match Self::known(ty, config) {
+            None if config.boolean(UNKNOWN_KEY) => Some(Self::Binary { is_bytea: false, form: Form::new(config) }),
+            None if sends_unknown(config) => Some(Self::Text("")),
+            known => known,
+        }
+    }
+
+    /// The mapping of a type that has its own.
+    pub fn known(ty: &SqlType, config: &Config) -> Option<Self> {
         let decimal = |precise| match (DecimalMode::new(config), precise) {
             (DecimalMode::Double, _) => Self::Float64,
             (DecimalMode::String, Self::Decimal { scale, .. }) => Self::DecimalText(scale.try_into().unwrap_or(0)),
@@ -104,11 +117,7 @@ impl Mapping {
             ("bytea", _) => Self::Binary { is_bytea: true, form: Form::new(config) },
             ("point", _) => Self::Point,
             ("hstore", _) => Self::Hstore { is_map: config.string("hstore.handling.mode") == "map" },
-            _ => match Temporal::new(ty, config).map(Self::Temporal).or(extension.map(Self::Extension)) {
-                Some(mapping) => mapping,
-                None if !config.boolean("include.unknown.datatypes") => return None,
-                None => return Some(Self::Binary { is_bytea: false, form: Form::new(config) }),
-            },
+            _ => Temporal::new(ty, config).map(Self::Temporal).or(extension.map(Self::Extension))?,
         };
         Some(if ty.is_array { Self::Array(Box::new(element)) } else { element })
     }
@@ -276,6 +285,11 @@ impl Mapping {
             _ => Value::Null,
         }
     }
+}
+
+/// Whether records have the columns whose types have no mapping of their own.
+pub fn sends_unknown(config: &Config) -> bool {
+    !config.is_set(UNKNOWN_KEY) || config.boolean(UNKNOWN_KEY)
 }
 
 fn is_too_long(number: &str) -> bool {

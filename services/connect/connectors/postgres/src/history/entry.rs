@@ -29,6 +29,13 @@ pub struct Entry {
     pub ancestors: BTreeSet<String>,
     /// [`Migration::writes`] when the table lost its replica identity.
     pub(super) writes: Option<String>,
+    /// How many rows had been updated or deleted at the last survey. It is stored only with other changes while the table
+    /// has a replica identity, and is `None` until a survey has counted a table that is older than the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) write_count: Option<u64>,
+    /// Whether that count has grown while the table has no replica identity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_missed_writes: bool,
     /// The transaction that has truncated all partitions since the shape was read.
     pub(super) truncated_by: Option<u32>,
     /// The end of the WAL when a record last got TOAST values from the table instead of the stream.
@@ -56,6 +63,9 @@ pub(super) struct Selection {
     pub(super) excluded_columns: Vec<i16>,
     /// See [`Publications::memberships`](crate::publication::Publications::memberships).
     pub(super) memberships: Vec<u32>,
+    /// Whether records have the columns of unknown types. Earlier versions had them only on request, and stored nothing.
+    #[serde(default)]
+    pub(super) sends_unknown: Option<bool>,
 }
 
 /// Why a table needs a new snapshot.
