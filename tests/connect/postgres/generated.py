@@ -64,17 +64,16 @@ def snapshots_have_the_generated_columns_of_the_stream(it: Capture) -> None:
 
 @on_postgres18
 def a_temporal_key_is_captured(it: Capture) -> None:
-    """Its index is no B-tree."""
-    it.sql("CREATE EXTENSION btree_gist; CREATE DOMAIN code AS int;"
-           "CREATE TABLE t (id code, during int4range, PRIMARY KEY (id, during WITHOUT OVERLAPS));"
-           "INSERT INTO t SELECT n / 2, int4range(n, n + 1) FROM generate_series(0, 4) n")
-    it.start({"incremental.snapshot.chunk.size": 2})
-    rows = [("r", number // 2) for number in range(5)]
-    it.expect("t", rows)
+    """Its index is no B-tree, and the operators of that index skipped ranges that overlap."""
+    it.sql("CREATE DOMAIN seats AS int4range;"
+           "CREATE TABLE t (id int, seats seats, during int4range, PRIMARY KEY (seats, during WITHOUT OVERLAPS));"
+           "INSERT INTO t SELECT n, int4range(n, 9), '[1,2)' FROM generate_series(1, 4) n")
+    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2})
+    it.wait_for_streams()
 
-    it.sql("DELETE FROM t WHERE id = 2")
+    it.sql("DELETE FROM t WHERE id = 4")
     command(it, "public.t")
-    it.expect("t", [*rows, ("d", 2), *rows[:4]])
+    wait_for("all rows", lambda: [event["after"]["id"] for event in it.events("t") if event["op"] == "r"] == [1, 2, 3])
 
 
 CHECKS = [generated_columns_break_no_update, publications_of_an_earlier_server_get_generated_columns,
