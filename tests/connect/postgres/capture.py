@@ -3,6 +3,7 @@
 import json
 import os
 import threading
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -56,6 +57,39 @@ class Capture:
             return [(it["op"], (it["after"] or it["before"])["id"]) for it in self.events(table)]
         wait_for(lambda: f"{expected} in {table}, but {found()}: {self.worker.status('db')}",
                  lambda: found() == expected)
+
+    def notices(self) -> list[tuple[str, int]]:
+        """For each repair and truncation, its table's topic and the offset at which it has begun."""
+        return [(it.key().decode(), sum(json.loads(it.value())["begins"]))
+                for it in consume(self.bootstrap, "__connect-repairs")]
+
+    def copy(self, table: str) -> list[dict]:
+        """The rows of a consumer that stores them by key and applies the notices."""
+        topic = f"db.public.{table}"
+        begin = dict(self.notices()).get(topic, 0)
+        rows = {}
+        for message in consume(self.bootstrap, topic):
+            if message.offset() >= begin and message.key():
+                rows[message.key()] = message.value() and json.loads(message.value())["after"]
+        return sorted((row for row in rows.values() if row), key=lambda row: row["id"])
+
+    def expect_copy(self, table: str, columns: str = "*") -> None:
+        rows = [row for (row,) in self.sql(f"SELECT to_json(r) FROM (SELECT {columns} FROM {table}) r ORDER BY id")]
+        wait_for(lambda: f"{rows[:9]} in {table}, but {self.copy(table)[:9]}: {self.worker.status('db')}",
+                 lambda: self.copy(table) == rows)
+
+    def expect_repairs(self, tables: set[str]) -> None:
+        """Waits until exactly these tables are repaired, and no other waits for that."""
+        def repaired() -> set[str]:
+            names = set()
+            for topic, count in Counter(topic for topic, _ in self.notices()).items():
+                events = [json.loads(it.value()) for it in consume(self.bootstrap, topic) if it.value()]
+                if count > sum(event["op"] == "t" for event in events):
+                    names.add(topic.removeprefix("db."))
+            return names
+
+        wait_for(lambda: f"repairs of {tables}, but {repaired()}: {self.worker.status('db')}",
+                 lambda: repaired() == tables and "snapshot_needed" not in str(self.worker.status("db")), interval=0.5)
 
     def expect_failure(self, *phrases):
         def explained():

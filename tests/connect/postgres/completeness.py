@@ -36,7 +36,7 @@ def an_update_without_an_identity_stops_capture(it: Capture) -> None:
     it.sql("CREATE TABLE later (id int); INSERT INTO later VALUES (1); UPDATE later SET id = 2")
     it.expect_failure("rows of public.later")
     it.sql("ALTER TABLE later ADD PRIMARY KEY (id)")
-    it.worker.wait_for_tasks("db")
+    it.expect_copy("later")
 
 
 @on_postgres18
@@ -86,10 +86,9 @@ def unknown_types_are_sent_as_text(it: Capture) -> None:
     wait_for("a survey", lambda: "sends_unknown" in str(it.worker.call("GET", "/connectors/db/offsets")))
     assert rows_in_topic(it, "t") == [{"id": 1}]
 
-    it.start(QUICK | {"snapshot.mode": "when_needed"})
-    whole = {"id": 1, "pair": "(1,x)", "circles": '{"<(0,0),1>"}'}
-    wait_for("the whole row", lambda: rows_in_topic(it, "t") == [whole])
-    it.expect("plain", [("r", 1)])
+    it.start(QUICK)
+    it.expect_repairs({"public.t"})
+    it.expect_copy("t", "id, pair::text, circles::text")
 
 
 def a_key_that_loses_digits_stops_capture(it: Capture) -> None:

@@ -49,7 +49,7 @@ def snapshots_have_the_generated_columns_of_the_stream(it: Capture) -> None:
         it.sql(f"CREATE TABLE {table} (id int PRIMARY KEY, n int, {STORED}); INSERT INTO {table} VALUES (1, 1)")
     it.sql("CREATE PUBLICATION dbz_publication FOR TABLE whole, listed (id, twice) "
            "WITH (publish_generated_columns = stored)")
-    it.start(QUICK | {"snapshot.mode": "when_needed"})
+    it.start(QUICK)
     it.expect("listed", [("r", 1)])
 
     it.sql("INSERT INTO listed VALUES (2, 2)")
@@ -59,7 +59,7 @@ def snapshots_have_the_generated_columns_of_the_stream(it: Capture) -> None:
     assert rows_in_topic(it, "whole") == [{"id": 1, "n": 1, "twice": 2}]
 
     it.sql("ALTER TABLE whole ALTER twice SET EXPRESSION AS (3 * n)")
-    wait_for("the new value", lambda: rows_in_topic(it, "whole") == [{"id": 1, "n": 1, "twice": 3}])
+    it.expect_copy("whole")
 
 
 @on_postgres18

@@ -144,15 +144,13 @@ def the_command_takes_an_incremental_snapshot_of_a_table_that_is_added_later(it)
     assert "table.include.list" in command(it, "public.b", code=2)
 
     it.start({"incremental.snapshot.chunk.size": 1})
-    expect_message(it, "highwater connect snapshot db public.b")
+    it.expect_repairs({"public.b"})
     config = it.worker.call("GET", "/connectors/db/config")
     command(it, "public.b", "--where", "id > 1")
-    it.expect("b", [("r", 2)])
-    it.expect_warnings("snapshot_needed", {"public.b"})
+    it.expect("b", [("r", 1), ("r", 2), ("r", 2)])
 
     command(it, "public.keyless", "public.b")
-    it.expect("b", [("r", 2), ("r", 1), ("r", 2)])
-    it.expect_warnings("snapshot_needed", set())
+    it.expect("b", [("r", 1), ("r", 2), ("r", 2), ("r", 1), ("r", 2)])
     expect_message(it, "has no key")
 
     assert "a condition cannot have" in command(it, "public.a", "--where", "id = 1;", code=2)
@@ -169,7 +167,7 @@ def an_incremental_snapshot_pauses_follows_migrations_and_stops(it):
                ALTER TABLE t ALTER large SET STORAGE EXTERNAL; INSERT INTO t SELECT generate_series(1, {ROWS});
                UPDATE t SET large = repeat('x', 9000) WHERE id = {ROWS}""")
     it.start(KEYS | {"incremental.snapshot.chunk.size": 2, "publication.autocreate.mode": "filtered",
-                     "column.exclude.list": "public.t.secret"})
+                     "column.exclude.list": "public.t.secret", "repair.exclude.list": "public.t"})
     it.wait_for_streams()
     signal(it, "execute", "t")
     wait_for_rows(it, 1)
@@ -190,7 +188,6 @@ def an_incremental_snapshot_pauses_follows_migrations_and_stops(it):
     later = [event["after"] for event in it.events("t")[sent + 2:]]
     assert later[1] == {"id": "1", "large": None, "added": None}, "a new order must start at the first row"
     assert len(later) < ROWS
-    it.expect_warnings("snapshot_needed", {"public.t"})
 
 
 def a_signal_in_a_topic_starts_an_incremental_snapshot_once(it):
@@ -229,16 +226,15 @@ def a_condition_names_only_published_columns(it):
     it.expect("t", [("r", 2)])
 
 
-def a_truncation_that_loses_its_envelope_leaves_a_warning(it: Capture) -> None:
-    """The record has neither a key nor a value, so a replacement would repair nothing either."""
+def a_truncation_that_loses_its_envelope_has_a_notice(it: Capture) -> None:
+    """The record has neither a key nor a value."""
     it.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
     it.start({"skipped.operations": "none", "transforms": "row", "transforms.row.field": "after",
               "transforms.row.type": "org.apache.kafka.connect.transforms.ExtractField$Value"})
     wait_for("the row", lambda: it.events("t"))
 
     it.sql("TRUNCATE t")
-    it.expect_warnings("lost_input", {"public.t"})
-    assert "--replace" not in str(it.worker.status("db"))
+    wait_for("the notice", lambda: dict(it.notices()).get("db.public.t"))
 
 
 CHECKS = [an_incremental_snapshot_is_exactly_once_under_writes_and_kills,
@@ -246,4 +242,4 @@ CHECKS = [an_incremental_snapshot_is_exactly_once_under_writes_and_kills,
           the_command_takes_an_incremental_snapshot_of_a_table_that_is_added_later,
           an_incremental_snapshot_pauses_follows_migrations_and_stops,
           a_signal_in_a_topic_starts_an_incremental_snapshot_once,
-          a_condition_names_only_published_columns, a_truncation_that_loses_its_envelope_leaves_a_warning]
+          a_condition_names_only_published_columns, a_truncation_that_loses_its_envelope_has_a_notice]

@@ -1,4 +1,4 @@
-"""Restores, copies and swaps stop nothing and reveal nothing, and a topic that they leave wrong has a warning."""
+"""Restores, copies and swaps stop nothing and reveal nothing, and a topic that they leave wrong is repaired."""
 
 import json
 import subprocess
@@ -37,16 +37,13 @@ def a_restored_table_keeps_its_key_and_exclusions(it: Capture) -> None:
         it.sql("INSERT INTO users VALUES (2, 2, 'hidden')")
         if is_dropped_earlier:
             it.sql("DROP TABLE users")
-            expect_message(it, "dropped, renamed or unpublished")
             wait_for_offset(it, "is_departed")
         it.stop()
-        it.start(KEYS)
+        earlier = len(it.notices())
         subprocess.run(restore, input=dump, check=True)
         it.resume()
-        it.expect_warnings("snapshot_needed", {"public.users"})
-
-        it.start(KEYS | {"snapshot.mode": "when_needed"})
-        wait_for("the restored rows", lambda: rows_in_topic(it, "users") == [{"id": 1, "n": 1}])
+        wait_for("the next repair", lambda earlier=earlier: len(it.notices()) > earlier)
+        it.expect_copy("users", "id, n")
         it.expect_warnings("snapshot_needed", set())
 
     expect_hidden(it, "public.users")
@@ -85,11 +82,11 @@ def a_copy_keeps_the_exclusions_of_its_original(it: Capture) -> None:
               ALTER TABLE log RENAME TO log_old; CREATE TABLE log (LIKE log_old INCLUDING ALL)""")
     it.resume()
 
-    it.expect("users", [("r", 1), ("c", 2)])
+    it.expect_repairs({"public.users", "public.users_old", "public.log", "public.log_old"})
+    it.expect_copy("users", "id")
     expect_hidden(it, "public.users", "public.users_new", "public.users_old", "public.backup")
     assert json.loads(consume(it.bootstrap, f"db.repack.log_{oid}")[0].value())["after"] == {"id": 1}
     assert rows_in_topic(it, "boards") == [{"id": 1, "pin": "shown"}]
-    it.expect_warnings("snapshot_needed", {"public.users", "public.users_old", "public.log", "public.log_old"})
 
 
 def a_copy_keeps_them_without_the_trigger(it: Capture) -> None:
@@ -166,7 +163,7 @@ def a_reset_does_not_publish_a_renamed_column(it: Capture) -> None:
     expect_hidden(it, "public.users")
 
 
-def a_reset_asks_for_a_replacement(it: Capture) -> None:
+def a_reset_asks_for_a_repair(it: Capture) -> None:
     """Copies kept the deleted row, under a clean status."""
     it.sql(f"{USERS}, (2, 2, '')")
     it.start()
@@ -176,10 +173,10 @@ def a_reset_asks_for_a_replacement(it: Capture) -> None:
     it.worker.call("DELETE", "/connectors/db/offsets")
     it.resume()
     it.expect("users", [("r", 1), ("r", 2), ("r", 1)])
-    assert "snapshot db '.*' --replace" in it.worker.status("db")["connector"]["warnings"][0]["message"]
+    assert "snapshot db '.*' --repair" in it.worker.status("db")["connector"]["warnings"][0]["message"]
 
-    command(it, ".*", "--replace")
-    wait_for("the replacement", lambda: [row["id"] for row in rows_in_topic(it, "users")] == [1])
+    command(it, ".*", "--repair")
+    it.expect_copy("users")
 
 
 def a_prepared_slot_allows_excluding_a_future_column(it: Capture) -> None:
@@ -198,7 +195,7 @@ def a_condition_cannot_name_an_excluded_generated_column(it: Capture) -> None:
     expect_message(it, "only the columns that the connector publishes")
 
 
-def a_schema_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> None:
+def a_schema_that_returns_to_the_publication_is_repaired(it: Capture) -> None:
     it.sql("CREATE SCHEMA a; CREATE SCHEMA b; CREATE PUBLICATION dbz_publication FOR TABLES IN SCHEMA a, b")
     for table in "a.t", "b.moved", "b.same":
         it.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
@@ -210,24 +207,13 @@ def a_schema_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> No
     it.sql("""ALTER PUBLICATION dbz_publication DROP TABLES IN SCHEMA a; DELETE FROM a.t;
               ALTER PUBLICATION dbz_publication ADD TABLES IN SCHEMA a;
               ALTER TABLE b.moved SET SCHEMA public; DELETE FROM moved; ALTER TABLE moved SET SCHEMA b""")
-    it.expect_warnings("snapshot_needed", {"a.t", "b.moved"})
-
-
-def a_warning_names_the_latest_migration(it: Capture) -> None:
-    """It named only the first, which the operator may have acknowledged."""
-    it.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
-    it.start()
-    it.expect("t", [("r", 1)])
-    for column in "a", "b":
-        it.sql(f"ALTER TABLE t ADD {column} float8 DEFAULT random()")
-        phrase = f"column {column} was added"
-        wait_for(phrase, lambda phrase=phrase: phrase in str(it.worker.status("db")))
+    it.expect_repairs({"a.t", "b.moved"})
 
 
 CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclusions_of_its_original,
           a_copy_keeps_them_without_the_trigger, objects_that_are_gone_do_not_stop_a_connector_that_is_behind,
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
-          a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
-          a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column,
-          a_reset_asks_for_a_replacement, an_unrecognized_copy_has_one_warning,
+          a_schema_that_returns_to_the_publication_is_repaired, a_restore_of_the_publications_fails_with_a_remedy,
+          a_prepared_slot_allows_excluding_a_future_column,
+          a_reset_asks_for_a_repair, an_unrecognized_copy_has_one_warning,
           a_filter_that_backtracks_too_much_publishes_nothing]

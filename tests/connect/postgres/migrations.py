@@ -1,4 +1,4 @@
-"""Records follow their table as of each change, and a migration that changes rows unlogged is reported."""
+"""Records follow their table as of each change, and a migration that changes rows unlogged is repaired."""
 
 import json
 
@@ -44,7 +44,7 @@ def rows_in_topic(it: Capture, table: str) -> list[dict]:
     return [rows[key] for key in sorted(rows)]
 
 
-def unlogged_changes_are_reported_and_repaired(it: Capture) -> None:
+def unlogged_changes_are_repaired(it: Capture) -> None:
     keys = QUICK | {"publish.via.partition.root": True}
     for table in LOGGED | UNLOGGED:
         parts = f"PARTITION BY LIST (id); CREATE TABLE {table}_1 PARTITION OF {table} FOR VALUES IN (1)"
@@ -56,17 +56,10 @@ def unlogged_changes_are_reported_and_repaired(it: Capture) -> None:
     for table, transactions in (LOGGED | UNLOGGED).items():
         for transaction in transactions:
             it.sql(transaction.format(table))
-    for _ in range(2):
-        it.resume()
-        it.expect_warnings("snapshot_needed", {f"public.{table}" for table in UNLOGGED})
-        it.stop()
-
-    it.start(keys | {"snapshot.mode": "when_needed"})
     it.resume()
+    it.expect_repairs({f"public.{table}" for table in UNLOGGED})
     for table in UNLOGGED:
-        rows = [row for (row,) in it.sql(f"SELECT to_json(t) FROM {table} t ORDER BY id")]
-        wait_for(f"{rows} in {table}", lambda table=table, rows=rows: rows_in_topic(it, table) == rows)
-    it.expect_warnings("snapshot_needed", set())
+        it.expect_copy(table)
     it.expect("widened", [("r", 1)])
     assert not consume(it.bootstrap, "db.message")
 
@@ -106,15 +99,13 @@ def traceless_rewrites_are_told_from_maintenance(it: Capture) -> None:
         for step in steps:
             it.sql(step.format(table))
     it.resume()
-    reported = {f"public.{table}" for table in cases if table.split("_")[0] in rewrites}
-    it.expect_warnings("snapshot_needed", reported | {"public.root"})
-
-    it.start(QUICK | {"snapshot.mode": "when_needed"})
-    wait_for("new value", lambda: [row["n"] for row in rows_in_topic(it, "using_int")] == [2])
-    it.expect_warnings("snapshot_needed", set())
+    repaired = {table for table in cases if table.split("_")[0] in rewrites} | {"root"}
+    it.expect_repairs({f"public.{table}" for table in repaired})
+    for table in repaired:
+        it.expect_copy(table)
 
 
-def a_table_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> None:
+def a_table_that_returns_to_the_publication_is_repaired(it: Capture) -> None:
     for table in "readded", "altered", "elsewhere":
         it.sql(f"CREATE TABLE {table} {COLUMNS}; INSERT INTO {table} VALUES (1, 1)")
     it.sql("CREATE PUBLICATION other FOR TABLE elsewhere")
@@ -125,7 +116,7 @@ def a_table_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> Non
     it.sql("ALTER PUBLICATION other DROP TABLE elsewhere; ALTER PUBLICATION other ADD TABLE elsewhere;"
            "ALTER PUBLICATION dbz_publication DROP TABLE readded, altered; DELETE FROM readded; DELETE FROM altered;"
            "ALTER PUBLICATION dbz_publication ADD TABLE readded; ALTER TABLE altered ADD more int")
-    it.expect_warnings("snapshot_needed", {"public.readded", "public.altered"})
+    it.expect_repairs({"public.readded", "public.altered"})
 
 
 def keys_and_filters_follow_the_table_as_of_the_change(it: Capture) -> None:
@@ -173,9 +164,9 @@ def an_unidentified_column_may_be_an_excluded_one(it: Capture) -> None:
     it.stop()
     it.sql("ALTER TABLE t RENAME note TO old; UPDATE t SET n = 2; ALTER TABLE t DROP old")
     it.resume()
-    it.expect("t", [("r", 1), ("u", 1)])
-    assert rows_in_topic(it, "t") == [{"id": 1, "n": 2}]
-    it.expect_warnings("snapshot_needed", {"public.t"})
+    it.expect("t", [("r", 1), ("u", 1), ("r", 1)])
+    assert [event["after"] for event in it.events("t")[1:]] == [{"id": 1, "n": 2}] * 2
+    it.expect_repairs({"public.t"})
 
 
 def exclusions_cover_partitions_or_are_rejected(it: Capture) -> None:
@@ -214,9 +205,9 @@ def an_owner_without_the_trigger_captures_later_tables(it: Capture) -> None:
     it.sql(f"CREATE TABLE later {COLUMNS}; ALTER TABLE later OWNER TO app; INSERT INTO later VALUES (1, 1)")
     it.expect("later", [("r", 1)])
     it.expect_warnings("uncaptured_table", set())
-    it.sql("UPDATE later SET n = 2; ALTER TABLE later RENAME id TO item; ALTER TABLE later ADD more int DEFAULT 7")
-    it.expect("later", [("r", 1), ("u", 1)])
-    it.expect_warnings("snapshot_needed", {"public.later"})
+    it.sql("UPDATE later SET n = 2; ALTER TABLE later RENAME n TO m; ALTER TABLE later ADD more int DEFAULT 7")
+    it.expect("later", [("r", 1), ("u", 1), ("r", 1)])
+    it.expect_copy("later")
 
 
 def the_snapshot_has_only_what_is_published_and_granted(it: Capture) -> None:
@@ -230,7 +221,7 @@ def the_snapshot_has_only_what_is_published_and_granted(it: Capture) -> None:
     assert rows_in_topic(it, "t") == [{"id": 2, "n": 1}, {"id": 3, "n": 1}]
 
 
-def a_wider_selection_needs_a_snapshot(it: Capture) -> None:
+def a_wider_selection_is_repaired(it: Capture) -> None:
     for table in "filtered", "readded", "narrow", "same":
         it.sql(f"CREATE TABLE {table} {COLUMNS}; INSERT INTO {table} VALUES (1, 1)")
     it.sql("CREATE PUBLICATION dbz_publication FOR TABLE filtered WHERE (id > 1), readded, narrow, same "
@@ -243,7 +234,7 @@ def a_wider_selection_needs_a_snapshot(it: Capture) -> None:
     it.sql("ALTER PUBLICATION dbz_publication SET TABLE filtered, narrow, same; DELETE FROM readded;"
            "ALTER PUBLICATION dbz_publication ADD TABLE readded")
     it.start(QUICK)
-    it.expect_warnings("snapshot_needed", {"public.filtered", "public.readded", "public.narrow"})
+    it.expect_repairs({"public.filtered", "public.readded", "public.narrow"})
 
 
 def a_new_snapshot_truncates_no_topic_that_tables_share(it: Capture) -> None:
@@ -253,8 +244,16 @@ def a_new_snapshot_truncates_no_topic_that_tables_share(it: Capture) -> None:
                       "transforms.merge.regex": "(.*)_.", "transforms.merge.replacement": "$1"})
     it.expect("t", [("r", 1), ("r", 2)])
     it.sql("ALTER TABLE t_2 ALTER n TYPE int USING 7")
-    it.expect("t", [("r", 1), ("r", 2), ("r", 2)])
-    it.expect_warnings("lost_input", {"public.t_2"})
+    wait_for("the repair's notice", it.notices)
+    it.expect("t", [("r", 1), ("r", 2), ("r", 2), ("r", 2)])
+
+
+def a_new_snapshot_without_a_truncation_leaves_no_old_key(it: Capture) -> None:
+    it.sql(f"CREATE TABLE t {COLUMNS}; INSERT INTO t VALUES (1, 1)")
+    it.start({"snapshot.mode": "when_needed"})
+    it.expect_copy("t")
+    it.sql("ALTER TABLE t ALTER id TYPE int USING 2")
+    it.expect_copy("t")
 
 
 def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
@@ -273,10 +272,11 @@ def a_publication_that_lists_all_tables_is_narrowed(it: Capture) -> None:
     it.expect_failure("rows of public.t were updated or deleted")
 
 
-CHECKS = [unlogged_changes_are_reported_and_repaired, keys_and_filters_follow_the_table_as_of_the_change,
+CHECKS = [unlogged_changes_are_repaired, keys_and_filters_follow_the_table_as_of_the_change,
           a_renamed_table_keeps_its_filters, exclusions_cover_partitions_or_are_rejected,
           a_new_connector_rejects_keys_that_are_not_logged, an_owner_without_the_trigger_captures_later_tables,
           an_unidentified_column_may_be_an_excluded_one, traceless_rewrites_are_told_from_maintenance,
-          a_table_that_returns_to_the_publication_needs_a_snapshot,
-          a_wider_selection_needs_a_snapshot, a_new_snapshot_truncates_no_topic_that_tables_share,
+          a_table_that_returns_to_the_publication_is_repaired,
+          a_wider_selection_is_repaired, a_new_snapshot_truncates_no_topic_that_tables_share,
+          a_new_snapshot_without_a_truncation_leaves_no_old_key,
           the_snapshot_has_only_what_is_published_and_granted, a_publication_that_lists_all_tables_is_narrowed]

@@ -165,8 +165,8 @@ def rows_that_come_and_go_ahead_of_the_snapshot_have_records(it: Capture) -> Non
     assert "unavailable" not in str(it.events("large"))
     keyless = [(event["op"], (event["after"] or event["before"])["id"]) for event in it.events("keyless")]
     assert keyless[:2] + sorted(keyless[2:]) == [("c", 0), ("d", 0), ("r", 1), ("r", 1), ("r", 3000)], keyless
-    it.expect_warnings("snapshot_needed", {"public.migrated"})
-    it.expect("migrated", [("c", 1), ("r", 2)])
+    it.expect_repairs({"public.migrated"})
+    it.expect_copy("migrated")
 
 
 def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> None:
@@ -274,7 +274,7 @@ def a_cursor_that_no_longer_fits_its_key_starts_the_table_again(it: Capture) -> 
 
     wait_for(lambda: f"end of the snapshot: {it.worker.status('db')}", lambda: not position(it), 120)
     assert len({event["after"]["id"] for event in it.events("t") if event["after"]["region"] == "new"}) == 30001
-    it.expect_warnings("snapshot_needed", {"public.t"})
+    it.expect_repairs({"public.t"})
 
 
 CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,

@@ -39,8 +39,8 @@ pub struct History {
     changed: BTreeSet<u32>,
     /// The names whose gaps may have opened or closed since the last report.
     changed_gaps: BTreeSet<String>,
-    /// Since the last report, by name: why a table's copies may have extra rows, or `None` if they were emptied.
-    extra_rows: BTreeMap<String, Option<&'static str>>,
+    /// Since the last report, by name: why a table's copies may have extra rows.
+    extra_rows: BTreeMap<String, &'static str>,
     pub excluded_names: ExcludedNames,
 }
 
@@ -234,21 +234,11 @@ impl History {
         entry.gap.take().is_some_and(|gap| !gap.is_initial)
     }
 
-    /// Notes that a table needs a new snapshot. The first reason is kept.
+    /// Notes that a table needs a new snapshot.
     pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
-        const LATER: &str = ", and later ";
-
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        let (reason, is_initial) = match entry.gap.take() {
-            // The first reason alone would look like a warning that the operator has acknowledged already.
-            Some(gap) if gap.is_reported && gap.reason != reason => {
-                let first = gap.reason.split(LATER).next().unwrap_or_default();
-                (format!("{first}{LATER}{reason}"), gap.is_initial)
-            }
-            Some(gap) => (gap.reason, gap.is_initial),
-            None => (reason.to_owned(), is_initial),
-        };
-        entry.gap = Some(Gap { reason, is_initial, is_in_repair: false, is_reported: false });
+        let is_initial = entry.gap.as_ref().map_or(is_initial, |gap| gap.is_initial);
+        entry.gap = Some(Gap { reason: reason.to_owned(), is_initial, is_in_repair: false, is_reported: false });
         self.changed.insert(oid);
         self.changed_gaps.insert(entry.shape.qualified_name());
     }
@@ -256,13 +246,8 @@ impl History {
     /// Notes that a table may have lost rows without records.
     pub fn note_extra_rows(&mut self, oid: u32, reason: &'static str) {
         if let Some(entry) = self.entries.get(&oid) {
-            self.extra_rows.insert(entry.shape.qualified_name(), Some(reason));
+            self.extra_rows.insert(entry.shape.qualified_name(), reason);
         }
-    }
-
-    /// Notes that a truncation is sent to a table's copies, or else why they keep their rows.
-    pub fn note_emptied(&mut self, name: String, obstacle: Option<&'static str>) {
-        self.extra_rows.insert(name, obstacle);
     }
 
     /// The qualified names of all tables.
@@ -328,7 +313,7 @@ impl History {
                     && entry.former_table_names.is_empty()
             };
             if is_wanted(&shape) && !self.entries.values().any(is_successor) {
-                self.extra_rows.insert(shape.qualified_name(), Some("it was dropped, renamed or unpublished"));
+                self.extra_rows.insert(shape.qualified_name(), "it was dropped, renamed or unpublished");
             }
         }
 
@@ -363,10 +348,7 @@ impl History {
     /// Queues repairs, except for [unread](Self::unread) tables. It must precede [`Self::take_offsets`].
     pub fn report<W>(&mut self, repeats: bool, incremental: &mut Incremental<W>, warnings: &Warnings) {
         for (name, reason) in std::mem::take(&mut self.extra_rows) {
-            match reason {
-                Some(reason) => incremental.note_extra_rows(&name, reason),
-                None => incremental.note_repaired(&name),
-            }
+            incremental.note_extra_rows(&name, reason);
         }
         if self.changed_gaps.is_empty() {
             return;
@@ -378,7 +360,7 @@ impl History {
             let name = entry.shape.qualified_name();
             closed.remove(&name);
             if !gap.is_reported && !gap.is_initial && !repeats {
-                let problem = format!("Table {name} needs a new snapshot, since {}.", gap.reason);
+                let problem = format!("Table {name} has changed without records, since {}.", gap.reason);
                 incremental.note_missing_rows(&name, &problem);
                 gap.is_reported = true;
                 self.changed.insert(*oid);
@@ -411,7 +393,7 @@ impl History {
 
         let old_name = entry.shape.qualified_name();
         if old_name != shape.qualified_name() {
-            self.extra_rows.insert(old_name.clone(), Some("it was renamed"));
+            self.extra_rows.insert(old_name.clone(), "it was renamed");
             self.changed_gaps.insert(old_name);
             if let Some(gap) = &mut entry.gap {
                 gap.is_reported = false;

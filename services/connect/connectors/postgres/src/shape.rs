@@ -198,7 +198,7 @@ impl Shape {
         } else if self.columns.iter().any(|column| column.is_unsent) {
             format!("Add a primary key that is not deferrable, and run `{alter} DEFAULT`{scope}.")
         } else {
-            format!("Add a primary key, or run `{alter} FULL`{scope}.")
+            format!("Add a primary key. Or run `{alter} FULL`{scope}, and add the table to repair.exclude.list.")
         }
     }
 

@@ -193,8 +193,8 @@ impl Slice {
         }
     }
 
-    /// Returns the published part of a table, with its row filter. If the table is read from its first row, a
-    /// truncation replaces the outdated rows in its topic.
+    /// Returns the published part of a table, with its row filter. If the table is read from its first row, its
+    /// copies lose their outdated rows.
     async fn load(
         &mut self,
         listed: &Listed,
@@ -215,8 +215,8 @@ impl Slice {
         if is_outdated {
             shared.streamed.invalidate(&table.id, &table.name());
         }
-        if is_outdated && progress.is_repeat && !shared.settings.common.skips("t") {
-            self.truncate(&table, shared, batch);
+        if is_outdated && progress.is_repeat {
+            self.remove_outdated_rows(&table, shared, batch);
         }
 
         // The topic may have rows from the stream which the migration has removed, or which lie above the ceiling.
@@ -236,14 +236,16 @@ impl Slice {
         Ok((shape, relation, restriction.rows))
     }
 
-    fn truncate(&self, table: &Table, shared: &mut Shared, batch: &mut Batch) {
-        if shared.settings.common.diverts_truncations() {
-            let obstacle = "it is read again without a truncation, which a transform would drop or reroute";
-            shared.history.note_emptied(table.name(), Some(obstacle));
+    /// Sends a truncation if that reaches the copies, and otherwise has a table with a key repaired.
+    fn remove_outdated_rows(&self, table: &Table, shared: &mut Shared, batch: &mut Batch) {
+        let common = &shared.settings.common;
+        if common.skips("t") || common.diverts_truncations() {
+            if table.is_keyed {
+                shared.history.note_extra_rows(table.relation.oid, "it is read again without a truncation");
+            }
             return;
         }
 
-        shared.history.note_emptied(table.name(), None);
         let provenance = self.provenance("true");
         let rows = [Value::Null, Value::Null];
         batch.records.push(shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null));

@@ -77,7 +77,7 @@ pub(super) struct Gap {
     /// Whether an incremental snapshot has begun since the table last changed without records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_in_repair: bool,
-    /// Whether the last change without records has raised its warning. Raising it again would undo an acknowledgement.
+    /// Whether the last change without records has queued its repair.
     #[serde(default)]
     pub(super) is_reported: bool,
 }
