@@ -10,6 +10,7 @@ import collisions
 import completeness
 import debezium
 import extensions
+import failover
 import generated
 import incremental
 import keys
@@ -36,7 +37,7 @@ def has_passed(check):
 
 def main():
     parts = (pasted, operation, migrations, maintenance, collisions, certificates, snapshot, incremental, keys,
-             extensions, generated, timeouts, completeness, debezium)
+             extensions, generated, timeouts, completeness, failover, debezium)
     checks = [check for part in parts for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"

@@ -51,19 +51,15 @@ def a_restored_table_keeps_its_key_and_exclusions(it: Capture) -> None:
         assert message.key() or json.loads(message.value())["op"] == "t", message.value()
 
 
-def a_restore_of_the_publications_fails_with_a_remedy(it: Capture) -> None:
+def a_restore_of_the_whole_database_is_repaired(it: Capture) -> None:
     it.sql(USERS)
     it.start()
     it.expect("users", [("r", 1)])
     dump = subprocess.check_output([it.database.bin / "pg_dump", "-Fc", it.database.uri])
+    it.sql("INSERT INTO users VALUES (2, 2, '')")
+    it.expect_copy("users")
     subprocess.run([it.database.bin / "pg_restore", "--clean", "--dbname", it.database.uri], input=dump, check=True)
-    it.expect_failure("drop its slot")
-
-    it.stop()
-    it.sql("SELECT pg_drop_replication_slot('debezium')")
-    it.worker.call("DELETE", "/connectors/db/offsets")
-    it.resume()
-    it.expect("users", [("r", 1), ("r", 1)])
+    it.expect_copy("users")
 
 
 def a_copy_keeps_the_exclusions_of_its_original(it: Capture) -> None:
@@ -213,7 +209,7 @@ def a_schema_that_returns_to_the_publication_is_repaired(it: Capture) -> None:
 CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclusions_of_its_original,
           a_copy_keeps_them_without_the_trigger, objects_that_are_gone_do_not_stop_a_connector_that_is_behind,
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
-          a_schema_that_returns_to_the_publication_is_repaired, a_restore_of_the_publications_fails_with_a_remedy,
+          a_schema_that_returns_to_the_publication_is_repaired, a_restore_of_the_whole_database_is_repaired,
           a_prepared_slot_allows_excluding_a_future_column,
           a_reset_asks_for_a_repair, an_unrecognized_copy_has_one_warning,
           a_filter_that_backtracks_too_much_publishes_nothing]

@@ -71,25 +71,6 @@ def the_slot_advances_while_the_tables_are_idle(it):
              lambda: it.sql("SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= %s", [end]))
 
 
-def a_lost_slot_fails_loudly(it):
-    it.sql(ITEMS)
-    it.start()
-    it.expect("items", [("r", 1)])
-    for statement, cause in [
-        ("SELECT pg_replication_slot_advance('debezium', pg_current_wal_lsn())", "slot debezium is already at"),
-        ("SELECT pg_drop_replication_slot('debezium')", "slot debezium does not exist"),
-    ]:
-        it.stop()
-        it.sql("INSERT INTO items SELECT max(id) + 1 FROM items")
-        it.sql(statement)
-        it.resume()
-        it.expect_failure(cause, "are lost", "reset its offsets")
-    it.stop()
-    it.worker.call("DELETE", "/connectors/db/offsets")
-    it.resume()
-    it.expect("items", [("r", 1), ("r", 1), ("r", 2), ("r", 3)])
-
-
 def no_publication_breaks_the_applications_updates(it):
     it.sql("CREATE TABLE early (id int); CREATE TABLE loses_key (id int PRIMARY KEY); INSERT INTO early VALUES (1)")
     it.start({"incomplete.tables": "public.(early|late|loses_key)"})
@@ -146,6 +127,6 @@ def restarts_back_off_at_a_row_that_always_fails(it):
 
 
 CHECKS = [bad_input_names_its_cause_and_remedy, a_server_that_goes_away_loses_nothing,
-          the_slot_advances_while_the_tables_are_idle, a_lost_slot_fails_loudly,
+          the_slot_advances_while_the_tables_are_idle,
           no_publication_breaks_the_applications_updates, names_stay_names,
           a_large_transaction_resumes_where_it_was_killed, restarts_back_off_at_a_row_that_always_fails]

@@ -172,8 +172,8 @@ def stopped_services_return_after_the_log_has_grown_again(scene: Scene, witness:
     assert archived <= set(scene.in_archive()), "the objects with lost records stay"
     for worker, name in [(scene.worker, "table"), (scene.worker, "archive"), (scene.mirror, "mirror")]:
         await_status(worker, name, "was restored")
-    await_status(scene.worker, "capture", "is already at")
-    print("a state folder, two sinks and a mirror skipped no new record, and the capture has failed")
+    wait_for_messages(cluster.bootstrap, "__connect-repairs", 1)
+    print("a state folder, two sinks and a mirror skipped no new record, and the capture has repaired its table")
 
 
 def running_services_outlive_a_loss_under_load(scene: Scene) -> None:

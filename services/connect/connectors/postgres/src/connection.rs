@@ -1,7 +1,7 @@
 //! PostgreSQL's simple query protocol, with the replication mode that `tokio-postgres` lacks.
 //!
 //! The tags of the server's messages: `R` is an authentication request, `S` ParameterStatus, `D` DataRow, `E`
-//! ErrorResponse, and `Z` ReadyForQuery, whose status `I` means that no transaction is open.
+//! ErrorResponse, `N` NoticeResponse, and `Z` ReadyForQuery, whose status `I` means that no transaction is open.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -29,7 +29,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 pub const FORMATS: [&str; 5] =
     ["DateStyle = ISO", "TimeZone = 'UTC'", "IntervalStyle = iso_8601", "extra_float_digits = 3", "bytea_output = hex"];
 /// The other session settings. `row_security = off` turns rows that a policy would hide into an error.
-const SETTINGS: [&str; 2] = ["row_security = off", "jit = off"];
+const SETTINGS: [&str; 3] = ["row_security = off", "jit = off", "client_min_messages = warning"];
 /// Overrides the timeouts that are meant for the application, each from the version that has it.
 const TIMEOUTS: [(u32, &str); 4] = [
     (0, "statement_timeout = 0"),
@@ -42,6 +42,9 @@ const REPLICATION_TIMEOUTS: [(u32, &str); 3] =
     [(12, "wal_sender_timeout = '1min'"), (12, "tcp_user_timeout = 0"), (14, "idle_session_timeout = 0")];
 /// The SQLSTATE with which the server ends a session after `idle_session_timeout`.
 const IDLE_SESSION_TIMEOUT: &[u8] = b"57P05";
+/// The server's functions that report a missing publication: by an error, and since PostgreSQL 18 by a warning, after
+/// which it skips changes. Their SQLSTATEs have other causes too.
+const PUBLICATION_LOOKUPS: [&[u8]; 2] = [b"get_publication_oid", b"LoadPublications"];
 /// A lock timeout below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
 pub const LOCK_TIMEOUT: &str = "lock_timeout = 500";
 
@@ -76,6 +79,8 @@ pub struct Input {
     server: String,
     /// Whether the server has ended the session because it was idle.
     is_expired: bool,
+    /// Whether the stream has reached a change for which one of its publications did not exist.
+    pub lacks_publication: bool,
 }
 
 /// The bytes that an [`Input`] has received and not yet returned.
@@ -105,7 +110,13 @@ impl Connection {
     async fn connect(server: &Server, context: &Context, is_replication: bool) -> Result<Self> {
         let (socket, output) = tokio::io::split(server.open(&context.access).await?);
         let mut connection = Self {
-            input: Input { socket, buffer: BytesMut::new(), server: server.to_string(), is_expired: false },
+            input: Input {
+                socket,
+                buffer: BytesMut::new(),
+                server: server.to_string(),
+                is_expired: false,
+                lacks_publication: false,
+            },
             output,
             version: 0,
             has_lock_timeout: false,
@@ -285,6 +296,9 @@ impl Input {
 
         self.buffer.advance(5);
         let body = self.buffer.split_to(length - 4).freeze();
+        if matches!(tag, b'E' | b'N') {
+            self.lacks_publication |= PUBLICATION_LOOKUPS.contains(&report_field(&body, b'R'));
+        }
         if tag == b'E' {
             self.is_expired = report_field(&body, b'C') == IDLE_SESSION_TIMEOUT;
             return Err(server_error(&body));
@@ -364,15 +378,6 @@ fn report_field(body: &[u8], code: u8) -> &[u8] {
 }
 
 fn server_error(body: &[u8]) -> Error {
-    let field = |code| report_field(body, code);
-    let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(field(code)));
-    let error = explain_state(&state, format!("{message} {detail}").trim_end());
-
-    // The stream looks a publication up as of each change, so it does not help to create it again.
-    if field(b'R') == b"get_publication_oid" {
-        let remedy = "If it was dropped, as by a restore of the whole database, stop the connector, drop its slot, \
-                      empty the copies, reset its offsets and resume it.";
-        return error.with_remedy(remedy);
-    }
-    error
+    let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(report_field(body, code)));
+    explain_state(&state, format!("{message} {detail}").trim_end())
 }

@@ -18,6 +18,7 @@ mod connection;
 mod envelope;
 mod exclusions;
 mod history;
+mod interruption;
 mod offset;
 mod pgoutput;
 mod publication;
@@ -30,6 +31,7 @@ mod stream;
 mod survey;
 mod table;
 mod task;
+mod timeline;
 mod trigger;
 mod types;
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::pgoutput::Lsn;
 use crate::snapshot::Progress;
+use crate::timeline::Timeline;
 
 /// How far the stream and the snapshot are delivered.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +20,10 @@ pub struct Offset {
     pub snapshot: Option<Progress>,
     /// A hash of the filters by which the history's tables were chosen. `None` if there is no history yet.
     pub filters: Option<String>,
+    /// The history that the positions belong to. The offsets of Debezium and of earlier versions have none.
+    pub timeline: Option<Timeline>,
+    /// Whether the stream has reached a change for which a publication did not exist, and cannot go on from here.
+    pub is_unpublished: bool,
 }
 
 /// What is delivered of a transaction after [`Offset::resume`].
@@ -36,6 +41,7 @@ impl Offset {
         let invalid = |name: &str| Error::config(format_args!("the offset has no valid '{name}'"));
         let number = |name: &str| fields.get(name).and_then(Value::as_u64);
         let text = |name: &str| fields.get(name).and_then(Value::as_str);
+        let is = |name: &str, value: bool| fields.get(name) == Some(&Value::Bool(value));
 
         let lsn = Lsn(number("lsn").ok_or_else(|| invalid("lsn"))?);
         let mut offset = Self { resume: lsn, filters: text("table_filters").map(str::to_owned), ..Self::default() };
@@ -46,9 +52,14 @@ impl Offset {
         if let Some(progress) = text("snapshot_progress") {
             offset.snapshot = Some(serde_json::from_str(progress).map_err(|_| invalid("snapshot_progress"))?);
         }
+        if let Some(system_id) = text("system_id") {
+            let system_id = system_id.parse().map_err(|_| invalid("system_id"))?;
+            let number = number("timeline").and_then(|number| number.try_into().ok());
+            offset.timeline = Some(Timeline { system_id, number: number.ok_or_else(|| invalid("timeline"))? });
+        }
+        offset.is_unpublished = is("unpublished", true);
 
         // Debezium has its own fields for a position in its snapshot, and for one inside a transaction.
-        let is = |name: &str, value: bool| fields.get(name) == Some(&Value::Bool(value));
         if fields.contains_key("snapshot") && !is("snapshot", false) {
             let is_complete = is("snapshot_completed", true) || is("last_snapshot_record", true);
             offset.snapshot = (!is_complete).then(Progress::repeating);
@@ -76,6 +87,16 @@ impl Offset {
         }
     }
 
+    /// A position after every commit of which a change or a row is delivered.
+    pub fn horizon(&self) -> Lsn {
+        let after_partial = match self.partial {
+            Some(Partial::Counted { commit: lsn, .. } | Partial::Inherited { lsn, .. }) => Lsn(lsn.0.saturating_add(1)),
+            None => Lsn(0),
+        };
+        let after_rows = self.snapshot.as_ref().and_then(Progress::last_view).map_or(Lsn(0), |view| view.lsn);
+        self.resume.max(after_partial).max(after_rows)
+    }
+
     pub fn print(&self) -> Object {
         let mut fields =
             Object::from_iter(["lsn", "lsn_proc", "lsn_commit"].map(|name| (name.into(), json!(self.resume))));
@@ -96,6 +117,14 @@ impl Offset {
         if let Some(filters) = &self.filters {
             fields.insert("table_filters".into(), json!(filters));
         }
+        if let Some(timeline) = self.timeline {
+            // JavaScript and jq would round it as a number.
+            fields.insert("system_id".into(), timeline.system_id.to_string().into());
+            fields.insert("timeline".into(), timeline.number.into());
+        }
+        if self.is_unpublished {
+            fields.insert("unpublished".into(), true.into());
+        }
         fields
     }
 }
@@ -111,8 +140,15 @@ mod tests {
     #[test]
     fn an_offset_survives_printing() {
         let partial = Some(Partial::Counted { commit: Lsn(9), changes: 3 });
-        let offset =
-            Offset { resume: Lsn(5), partial, snapshot: Some(Progress::default()), filters: Some("a1".into()) };
+        let offset = Offset {
+            resume: Lsn(5),
+            partial,
+            snapshot: Some(Progress::default()),
+            filters: Some("a1".into()),
+            timeline: Some(Timeline { system_id: u64::MAX, number: 2 }),
+            is_unpublished: true,
+        };
+        assert_eq!(offset.horizon(), Lsn(10));
         assert_eq!(Offset::parse(&offset.print()), Ok(offset));
     }
 

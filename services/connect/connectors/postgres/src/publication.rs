@@ -258,10 +258,9 @@ pub async fn unpublished_operation(connection: &mut Connection, settings: &Setti
 
 async fn create(connection: &mut Connection, settings: &Settings, is_first: bool) -> Result<()> {
     let mode = settings.config.string("publication.autocreate.mode");
-    // pgoutput looks a publication up as of each change, so a new one cannot serve the changes before it.
-    if mode == "disabled" || !is_first {
-        return Err(Error::config(format_args!("publication {} does not exist", settings.publication))
-            .with_remedy("Create it. If it was dropped, drop the slot too and reset the connector's offsets."));
+    let missing = Error::config(format_args!("publication {} does not exist", settings.publication));
+    if mode == "disabled" {
+        return Err(missing.with_remedy("Create it."));
     }
 
     let [main, inserts] = settings.publications().map(|name| quote(&name));
@@ -272,6 +271,12 @@ async fn create(connection: &mut Connection, settings: &Settings, is_first: bool
         "CREATE PUBLICATION {main} WITH (publish = 'insert, update, delete, truncate'{root}); \
          CREATE PUBLICATION {inserts} {scope} WITH (publish = 'insert, truncate'{root});"
     );
+
+    // The migration or the restore that has dropped it would fail if it could not create it again.
+    if !is_first {
+        let remedy = format!("Create it as it was, or run: DROP PUBLICATION IF EXISTS {inserts}; {sql}");
+        return Err(missing.with_remedy(remedy));
+    }
 
     connection.query(&sql).await.map(drop).map_err(|error| {
         let remedy = "Only a superuser can publish all tables: set publication.autocreate.mode=filtered, or create \

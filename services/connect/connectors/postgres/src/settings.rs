@@ -144,6 +144,13 @@ pub enum Identity {
     Index(String),
 }
 
+impl SnapshotMode {
+    /// Whether the user has asked for a new snapshot if the stream cannot continue.
+    pub fn repeats(self) -> bool {
+        matches!(self, Self::WhenNeeded | Self::Always)
+    }
+}
+
 impl Settings {
     pub fn new(config: &Config, access: &Access) -> Result<Self, Problem> {
         check(config)?;

@@ -24,7 +24,7 @@ const RELEASE_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Slot {
     Missing,
-    /// The server has removed WAL that it needs.
+    /// The server has given it up, and no longer keeps its WAL.
     Invalidated,
     Confirmed(Lsn),
 }
@@ -97,23 +97,6 @@ impl Slot {
         let options = if has_failover { "(SNAPSHOT 'nothing', FAILOVER)" } else { "NOEXPORT_SNAPSHOT" };
         let command = format!("CREATE_REPLICATION_SLOT \"{name}\" LOGICAL pgoutput {options}");
         connection.query_patiently(&command).await?.first().map_or(Ok(Lsn(0)), |row| row.parse(1))
-    }
-
-    /// Fails unless the slot has every change after `resume`. The server would skip ahead without an error.
-    pub async fn check_reaches(self, resume: Lsn, connection: &mut Connection, settings: &Settings) -> Result<()> {
-        let trusts_slot = settings.config.string("offset.mismatch.strategy") != "trust_offset";
-        let end: Lsn = connection.query_one("SELECT pg_current_wal_insert_lsn()").await?.parse(0)?;
-        let problem = match self {
-            Self::Missing => "does not exist".to_owned(),
-            Self::Invalidated => "is invalidated, since the server has removed its WAL".to_owned(),
-            Self::Confirmed(_) if resume > end => format!("is on a server whose WAL ends at {end}"),
-            Self::Confirmed(lsn) if lsn > resume && resume != Lsn(0) && !trusts_slot => format!("is already at {lsn}"),
-            Self::Confirmed(_) => return Ok(()),
-        };
-
-        let name = &settings.slot;
-        Err(Error::config(format_args!("slot {name} {problem}, so the changes after the offset {resume} are lost"))
-            .with_remedy("Stop the connector, reset its offsets and resume it, which takes a new snapshot."))
     }
 }
 

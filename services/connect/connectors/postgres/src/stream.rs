@@ -98,7 +98,15 @@ impl Stream {
                 return Ok(Stop::View);
             }
 
-            let Some(message) = self.next(batch).await? else { return Ok(Stop::Idle) };
+            let received = self.next(batch).await;
+            if self.replication.input.lacks_publication {
+                // The rest of the transaction will not follow.
+                offset.partial = None;
+                offset.is_unpublished = true;
+                return Ok(Stop::Idle);
+            }
+
+            let Some(message) = received? else { return Ok(Stop::Idle) };
             batch.bytes += message.len();
             match Event::parse(&message)? {
                 Event::Begin(begin) if view.is_some_and(|view| !view.includes(&begin)) => {

@@ -14,7 +14,7 @@ use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT};
 use crate::exclusions;
 use crate::pgoutput::Lsn;
-use crate::publication::unpublished_operation;
+use crate::publication::{Publications, unpublished_operation};
 use crate::settings::{Identity, Settings, SnapshotMode};
 use crate::shape::{Shape, is_attached};
 use crate::table::{Description, Table};
@@ -50,6 +50,11 @@ impl Survey {
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
         let write_counts = catalog::write_counts(connection, settings, &published).await?;
         let shapes = Shape::read(connection, settings, published.iter().map(|table| table.oid)).await?;
+
+        // The tables of a dropped publication must not be taken for dropped ones.
+        if Publications::find(connection, settings).await?.names.len() < publications.names.len() {
+            return Err(Error::unavailable(format_args!("publication {} was dropped", settings.publication)));
+        }
 
         let names = catalog::literals(&publications.names);
         let sql = format!(

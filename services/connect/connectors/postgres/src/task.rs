@@ -11,7 +11,7 @@ use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
     WarningKind, repair,
 };
-use highwater_connect_capture::incremental::{Incremental, LOST_LOG_REMEDY};
+use highwater_connect_capture::incremental::Incremental;
 use highwater_connect_capture::{Batch, Heartbeats, Namesakes, StreamedRows, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
@@ -21,6 +21,7 @@ use crate::connection::Connection;
 use crate::envelope::Envelopes;
 use crate::exclusions;
 use crate::history::History;
+use crate::interruption::Interruption;
 use crate::offset::{Offset, Partial};
 use crate::publication::Publications;
 use crate::settings::{Settings, SnapshotMode};
@@ -28,6 +29,7 @@ use crate::slot::{self, Replication, Slot};
 use crate::snapshot::{self, Chunks, Progress, Slice, View};
 use crate::stream::{self, Stream};
 use crate::survey::{self, Problems, Survey};
+use crate::timeline::Timeline;
 
 /// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
@@ -152,7 +154,7 @@ impl Capture {
             return Ok(!batch.records.is_empty());
         }
 
-        let Some(stream) = &mut self.stream else {
+        let Some(stream) = self.stream.as_mut().filter(|_| !offset.is_unpublished) else {
             sleep(POLL_WAIT).await;
             return Ok(false);
         };
@@ -230,7 +232,8 @@ impl Capture {
 
         let has_content = !batch.records.is_empty() || !batch.unreadable.is_empty() || !offsets.is_empty();
         let has_moved = self.reported.as_ref().is_none_or(|reported| reported.snapshot != self.offset.snapshot);
-        if (is_due || has_moved || has_content) && self.reported.as_ref() != Some(&self.offset) {
+        let is_urgent = has_moved || has_content || self.offset.is_unpublished;
+        if (is_due || is_urgent) && self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
             let partition = self.shared.settings.common.partition();
             offsets.push(SourceOffset { partition, offset: Some(self.offset.print()) });
@@ -350,7 +353,14 @@ impl Source for Capture {
             if let Some(stream) = &self.stream
                 && let Some(offset) = committed.offsets.get(&self.shared.settings.common.partition())
             {
-                stream.replication.confirm(Offset::parse(offset)?.resume);
+                let offset = Offset::parse(offset)?;
+                stream.replication.confirm(offset.resume);
+
+                // All earlier changes are committed now, and the next task deals with the interruption.
+                if offset.is_unpublished {
+                    let name = &self.shared.settings.publication;
+                    return Err(Error::unavailable(format_args!("publication {name} was dropped")));
+                }
             }
             self.failure.take().map_or(Ok(()), Err)
         })
@@ -432,12 +442,19 @@ impl Shared {
             Error { remedy: error.remedy.or_else(|| Some(remedy.to_owned())), ..error }
         })?;
         let slot = Slot::acquire(connection, settings, context).await?;
-        let mut offset = self.starting_offset(stored, slot).await?;
+        let timeline = Timeline::identify(&mut replication).await?;
+        let interruption = match stored {
+            Some(offset) => Interruption::find(offset, slot, timeline, &mut replication, settings).await?,
+            None => None,
+        };
+        let mut offset = self.starting_offset(stored, interruption.as_ref())?;
+        offset.timeline = Some(timeline);
 
-        let is_first = stored.is_none() || !matches!(slot, Slot::Confirmed(_));
+        let starts_over = self.settings.snapshot_mode.repeats() && !matches!(slot, Slot::Confirmed(_));
+        let is_first = stored.is_none() || starts_over;
         self.publications.prepare(&mut self.connection, &self.settings, is_first).await?;
         let mut problems = survey::publish(self).await?;
-        if is_first {
+        if stored.is_none() || interruption.is_some() {
             self.newly_published.clear();
             self.history.rewind();
         }
@@ -461,44 +478,47 @@ impl Shared {
         Ok((offset, stream, problems))
     }
 
-    /// Warns that changes are lost, since a new snapshot has no records for the deletes among them.
-    fn note_lost_slot(&mut self, lost: &Error) {
-        let tables = self.history.names();
-        for table in &tables {
-            self.incremental.note_extra_rows(table, &lost.cause);
-        }
-
-        // The offsets of Debezium and of version 0.1.0 name no tables.
-        if tables.is_empty() {
-            let problem = lost.clone().with_remedy(LOST_LOG_REMEDY);
-            self.context.warnings.raise(WarningKind::LostInput, &self.settings.slot, problem);
-        }
-    }
-
-    /// The stored offset, with a new snapshot if `snapshot.mode` and the state of the slot call for one.
-    async fn starting_offset(&mut self, stored: Option<&Offset>, slot: Slot) -> Result<Offset> {
-        let Self { settings, connection, .. } = self;
-        let mode = settings.snapshot_mode;
+    /// The stored offset, with a new snapshot if `snapshot.mode` or an interruption calls for one.
+    fn starting_offset(&mut self, stored: Option<&Offset>, interruption: Option<&Interruption>) -> Result<Offset> {
+        let mode = self.settings.snapshot_mode;
         let Some(mut offset) = stored.cloned() else {
             let snapshot = (mode != SnapshotMode::NoData).then(Progress::default);
             return Ok(Offset { snapshot, ..Offset::default() });
         };
 
-        if let Err(lost) = slot.check_reaches(offset.resume, connection, settings).await {
-            if lost.kind != ErrorKind::Config {
-                return Err(lost);
-            }
-
-            // The warnings outlive the reset of the offsets that the error asks for.
-            self.note_lost_slot(&lost);
-            if !matches!(mode, SnapshotMode::WhenNeeded | SnapshotMode::Always) {
-                return Err(lost);
-            }
-            return Ok(Offset { snapshot: Some(Progress::repeating()), ..Offset::default() });
+        if let Some(interruption) = interruption {
+            return self.recover(interruption);
         }
 
         if mode == SnapshotMode::Always && offset.snapshot.as_ref().is_none_or(Progress::is_read) {
             offset.snapshot = Some(Progress::repeating());
+        }
+        Ok(offset)
+    }
+
+    /// Has all tables read again, and returns the offset after the interruption.
+    fn recover(&mut self, interruption: &Interruption) -> Result<Offset> {
+        let Interruption { cause, resume, is_other_system } = interruption;
+        let mut offset = Offset { resume: *resume, ..Offset::default() };
+
+        let mode = self.settings.snapshot_mode;
+        if mode.repeats() {
+            offset.snapshot = Some(Progress::repeating());
+        } else if mode == SnapshotMode::NoData || *is_other_system {
+            let remedy = "To read all tables from this server and repair their copies, set snapshot.mode=when_needed.";
+            return Err(
+                Error::config(format_args!("{cause}, so the stream cannot continue at the offset")).with_remedy(remedy)
+            );
+        }
+
+        // A snapshot has no records for deleted rows. The offsets of Debezium and of version 0.1.0 name no tables.
+        let tables = self.history.names();
+        if !mode.repeats() || tables.is_empty() {
+            self.incremental.note_lost_changes(cause);
+        } else {
+            for table in &tables {
+                self.incremental.note_extra_rows(table, cause);
+            }
         }
         Ok(offset)
     }

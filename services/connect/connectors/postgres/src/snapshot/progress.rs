@@ -115,6 +115,11 @@ impl Progress {
         self.slices.last().map(|slice| &slice.end).or(self.passed.as_ref())
     }
 
+    /// The newest view that is remembered. The stream has passed all that are not.
+    pub fn last_view(&self) -> Option<&View> {
+        self.slices.last().map(|slice| &slice.view).or(self.start.as_ref())
+    }
+
     /// Whether all rows are read.
     pub fn is_read(&self) -> bool {
         self.cursor() == Some(&Cursor::END)

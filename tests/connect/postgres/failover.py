@@ -1,0 +1,181 @@
+"""The stream is followed to a new primary, and what it cannot deliver is repaired."""
+
+import json
+import signal
+
+from capture import Capture, on_postgres18
+from harness import wait_for
+from migrations import QUICK
+from servers import Postgres, Standby
+
+TABLE = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)"
+PUBLICATION = "CREATE PUBLICATION dbz_publication FOR ALL TABLES"
+
+
+def shut_down(server: Postgres) -> None:
+    server.process.send_signal(signal.SIGINT)
+    server.process.wait()
+
+
+def start_with_standby(it: Capture, *settings: str) -> Standby:
+    it.sql(TABLE)
+    standby = it.enter(Standby(it.database, *settings))
+    it.start(QUICK | {"slot.failover": True})
+    it.expect("t", [("r", 1), ("r", 2)])
+    return standby
+
+
+def start_with_synchronized_slot(it: Capture) -> Standby:
+    def has_slot() -> list[tuple]:
+        it.sql("SELECT pg_log_standby_snapshot()")
+        standby.sql("SELECT pg_sync_replication_slots()")
+        return standby.sql("SELECT 1 FROM pg_replication_slots WHERE synced AND NOT temporary")
+
+    it.sql("SELECT pg_create_physical_replication_slot('standby')")
+    standby = start_with_standby(it, "hot_standby_feedback=on", "primary_slot_name=standby")
+    wait_for("the standby's slot", has_slot, interval=0.5)
+    return standby
+
+
+def promote(it: Capture, standby: Standby, statement: str) -> None:
+    """The application writes to the new primary before the connector's address leads there."""
+    standby.sql("SELECT pg_promote()")
+    standby.sql(statement)
+    shut_down(standby)
+    standby.port = it.database.port
+    standby.uri = it.database.uri
+    standby.start()
+
+
+def fail_over_with_loss(it: Capture, standby: Standby) -> None:
+    """The new primary lacks changes that the topic has, and writes past the connector's offset."""
+    shut_down(standby)
+    it.sql("INSERT INTO t SELECT generate_series(100, 400), 0; DELETE FROM t WHERE id = 1")
+    it.expect_copy("t")
+    it.database.kill()
+
+    standby.start()
+    promote(it, standby, "DO $$ BEGIN FOR id IN 1000..2000 LOOP INSERT INTO t VALUES (id, 1); COMMIT; END LOOP; END $$")
+    it.expect_copy("t")
+
+
+@on_postgres18
+def a_switchover_is_followed_without_a_snapshot(it: Capture) -> None:
+    standby = start_with_synchronized_slot(it)
+    it.sql("INSERT INTO t VALUES (3, 0)")
+    it.expect("t", [("r", 1), ("r", 2), ("c", 3)])
+    shut_down(it.database)
+
+    promote(it, standby, "INSERT INTO t VALUES (4, 0)")
+    wait_for("the new timeline", lambda: '"timeline": 2' in json.dumps(it.worker.call("GET", "/connectors/db/offsets")))
+    it.sql("INSERT INTO t VALUES (5, 0)")
+    it.expect("t", [("r", 1), ("r", 2), ("c", 3), ("c", 4), ("c", 5)])
+
+
+@on_postgres18
+def a_failover_to_a_lagging_standby_is_repaired(it: Capture) -> None:
+    """The new primary's changes below the offset were skipped."""
+    fail_over_with_loss(it, start_with_synchronized_slot(it))
+    inserted = [event["after"]["id"] for event in it.events("t") if event["op"] == "c"]
+    assert inserted == [*range(100, 401), *range(1000, 2001)], "the slot has every change of the new primary"
+
+
+def a_failover_without_the_slot_is_repaired(it: Capture) -> None:
+    fail_over_with_loss(it, start_with_standby(it))
+
+
+def a_lost_slot_is_repaired(it: Capture) -> None:
+    it.sql(f"{TABLE}; {PUBLICATION}")
+    it.start(QUICK)
+    it.expect_copy("t")
+
+    for table, statement in [("a", "SELECT pg_replication_slot_advance('debezium', pg_current_wal_lsn())"),
+                             ("b", "SELECT pg_drop_replication_slot('debezium')")]:
+        it.stop()
+        it.sql(f"UPDATE t SET id = id + 1000; CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+        it.sql(statement)
+        it.resume()
+        it.expect_copy("t")
+        it.expect_copy(table)
+
+
+@on_postgres18
+def a_slot_that_was_idle_for_too_long_is_repaired(it: Capture) -> None:
+    def is_invalidated() -> list[tuple]:
+        it.sql("CHECKPOINT")
+        return it.sql("SELECT 1 FROM pg_replication_slots WHERE invalidation_reason = 'idle_timeout'")
+
+    it.sql(TABLE)
+    it.start(QUICK)
+    it.expect_copy("t")
+    it.stop()
+
+    it.sql("ALTER SYSTEM SET idle_replication_slot_timeout = '2s'")
+    it.sql("SELECT pg_reload_conf(); DELETE FROM t WHERE id = 1")
+    wait_for("invalidation", is_invalidated, interval=0.5)
+    it.resume()
+    it.expect_copy("t")
+
+
+def a_connector_that_reads_no_rows_stops_at_a_lost_slot(it: Capture) -> None:
+    it.sql(TABLE)
+    it.start(QUICK | {"snapshot.mode": "no_data"})
+    it.wait_for_streams()
+    it.sql("INSERT INTO t VALUES (3, 0)")
+    it.expect("t", [("c", 3)])
+
+    it.stop()
+    it.sql("SELECT pg_drop_replication_slot('debezium')")
+    it.resume()
+    it.expect_failure("slot debezium does not exist", "snapshot.mode=when_needed")
+
+
+def another_system_needs_consent(it: Capture) -> None:
+    """A repair from the wrong server would delete the rows of the copies."""
+    it.sql(TABLE)
+    it.start(QUICK)
+    it.expect_copy("t")
+
+    it.database = it.enter(Postgres())
+    it.sql = it.database.sql
+    it.sql(f"CREATE TABLE other (id int PRIMARY KEY); {TABLE}; UPDATE t SET id = id + 10")
+    it.start(QUICK)
+    it.expect_failure("the server is system", "snapshot.mode=when_needed")
+    assert not it.sql("SELECT 1 FROM pg_replication_slots UNION SELECT 1 FROM pg_publication")
+
+    it.start(QUICK | {"snapshot.mode": "when_needed"})
+    it.expect_copy("t")
+
+
+def a_dropped_publication_is_repaired(it: Capture) -> None:
+    it.sql(f"{TABLE}; {PUBLICATION}; ALTER DATABASE postgres SET client_min_messages = error")
+    it.start(QUICK)
+    it.expect_copy("t")
+
+    it.stop()
+    for statement in "INSERT INTO t VALUES (3, 0)", "DROP PUBLICATION dbz_publication", "DELETE FROM t WHERE id = 1":
+        it.sql(statement)
+    it.sql(PUBLICATION)
+    it.resume()
+    it.expect_copy("t")
+    assert [event["op"] for event in it.events("t")].count("c") == 1, "the change before the drop is delivered"
+
+    # The connector leaves the name to whoever has dropped it.
+    it.sql("DROP PUBLICATION dbz_publication")
+    it.sql("UPDATE t SET id = id + 10")
+    it.expect_failure("publication dbz_publication does not exist", "CREATE PUBLICATION")
+    [task] = it.worker.status("db")["tasks"]
+    it.sql(task["trace"].split("run: ")[1])
+    it.expect_copy("t")
+
+
+@on_postgres18
+def a_dropped_publication_is_repaired_where_the_server_only_warns(it: Capture) -> None:
+    a_dropped_publication_is_repaired(it)
+
+
+CHECKS = [a_switchover_is_followed_without_a_snapshot, a_failover_to_a_lagging_standby_is_repaired,
+          a_failover_without_the_slot_is_repaired, a_lost_slot_is_repaired,
+          a_slot_that_was_idle_for_too_long_is_repaired, a_connector_that_reads_no_rows_stops_at_a_lost_slot,
+          another_system_needs_consent, a_dropped_publication_is_repaired,
+          a_dropped_publication_is_repaired_where_the_server_only_warns]
