@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings};
 use highwater_connect_capture::incremental::Incremental;
-use highwater_connect_capture::{ExcludedNames, Filter};
+use highwater_connect_capture::{Common, ExcludedNames, Filter};
 use serde_json::json;
 
 pub use self::entry::{Entry, Migration};
@@ -22,6 +22,7 @@ use self::entry::{Gap, Selection};
 pub use self::lineage::{Origins, has_excluded_origin};
 use crate::pgoutput::{Begin, Lsn};
 use crate::shape::Shape;
+use crate::types::{UNKNOWN_KEY, sends_unknown};
 
 /// The most tables that are remembered after they were dropped or are no longer captured.
 const DEPARTED_MAX: usize = 1024;
@@ -38,8 +39,8 @@ pub struct History {
     changed: BTreeSet<u32>,
     /// The names whose gaps may have opened or closed since the last report.
     changed_gaps: BTreeSet<String>,
-    /// Since the last report, by name: why a table's copies may have extra rows, or `None` if they were emptied.
-    extra_rows: BTreeMap<String, Option<&'static str>>,
+    /// Since the last report, by name: why a table's copies may have extra rows.
+    extra_rows: BTreeMap<String, &'static str>,
     pub excluded_names: ExcludedNames,
 }
 
@@ -83,10 +84,15 @@ impl History {
 
     /// Adds a table that the first survey has found. Nothing says which of two such tables is the copy.
     pub fn adopt(&mut self, shape: Shape, lsn: Lsn, columns: &Filter) {
-        if self.predecessor(shape.oid, &shape.schema, &shape.name).is_some() {
+        let oid = shape.oid;
+        if self.predecessor(oid, &shape.schema, &shape.name).is_some() {
             self.observe(shape, lsn, None, columns);
         } else {
             self.record(shape, Origins::new(), lsn, None, columns);
+        }
+
+        if let Some(entry) = self.entries.get_mut(&oid) {
+            entry.write_count = None;
         }
     }
 
@@ -150,9 +156,19 @@ impl History {
     }
 
     /// Notes how a table is published and filtered. Older records lack what a change of either adds.
-    pub fn observe_selection(&mut self, oid: u32, memberships: Vec<u32>, columns: &Filter) {
+    pub fn observe_selection(
+        &mut self,
+        oid: u32,
+        memberships: Vec<u32>,
+        unknown_types: &BTreeSet<u32>,
+        common: &Common,
+    ) {
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        let selection = Selection { excluded_columns: entry.excluded_columns(&entry.shape, columns), memberships };
+        let selection = Selection {
+            excluded_columns: entry.excluded_columns(&entry.shape, &common.columns),
+            memberships,
+            sends_unknown: Some(sends_unknown(&common.config)),
+        };
         if entry.selection.as_ref() == Some(&selection) {
             return;
         }
@@ -162,7 +178,13 @@ impl History {
 
         let is_captured =
             |number: &i16| entry.shape.column(*number).is_some() && !selection.excluded_columns.contains(number);
-        if earlier.excluded_columns.iter().any(is_captured) {
+        let has_unknown = entry
+            .shape
+            .streamed()
+            .any(|column| unknown_types.contains(&column.type_oid) && is_captured(&column.number));
+        let has_sent_unknown = earlier.sends_unknown.unwrap_or_else(|| common.config.boolean(UNKNOWN_KEY));
+        let gains_unknown = has_unknown && !has_sent_unknown && sends_unknown(&common.config);
+        if gains_unknown || earlier.excluded_columns.iter().any(is_captured) {
             self.note_gap(oid, "a column is no longer excluded", false);
         }
         if earlier.memberships != selection.memberships {
@@ -188,6 +210,21 @@ impl History {
         }
     }
 
+    /// Notes how many rows of a table were updated or deleted so far. `are_missed` says whether the stream lacks them.
+    pub fn observe_writes(&mut self, oid: u32, count: u64, are_missed: bool) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        let earlier = entry.write_count.replace(count);
+
+        // The trigger may have reported a new identity since the count, and with it the gap.
+        let are_missed = are_missed && !entry.shape.has_identity;
+        let has_grown = earlier.is_some_and(|earlier| count > earlier);
+        let has_missed_writes = are_missed && (entry.has_missed_writes || has_grown);
+        if has_missed_writes != entry.has_missed_writes || are_missed && earlier != Some(count) {
+            entry.has_missed_writes = has_missed_writes;
+            self.changed.insert(oid);
+        }
+    }
+
     /// Notes that a snapshot reads the table from its first row. Returns whether its topic has outdated rows.
     pub fn begin_snapshot(&mut self, oid: u32, lsn: Lsn) -> bool {
         let Some(entry) = self.entries.get_mut(&oid) else { return false };
@@ -197,21 +234,11 @@ impl History {
         entry.gap.take().is_some_and(|gap| !gap.is_initial)
     }
 
-    /// Notes that a table needs a new snapshot. The first reason is kept.
+    /// Notes that a table needs a new snapshot.
     pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
-        const LATER: &str = ", and later ";
-
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        let (reason, is_initial) = match entry.gap.take() {
-            // The first reason alone would look like a warning that the operator has acknowledged already.
-            Some(gap) if gap.is_reported && gap.reason != reason => {
-                let first = gap.reason.split(LATER).next().unwrap_or_default();
-                (format!("{first}{LATER}{reason}"), gap.is_initial)
-            }
-            Some(gap) => (gap.reason, gap.is_initial),
-            None => (reason.to_owned(), is_initial),
-        };
-        entry.gap = Some(Gap { reason, is_initial, is_in_repair: false, is_reported: false });
+        let is_initial = entry.gap.as_ref().map_or(is_initial, |gap| gap.is_initial);
+        entry.gap = Some(Gap { reason: reason.to_owned(), is_initial, is_in_repair: false, is_reported: false });
         self.changed.insert(oid);
         self.changed_gaps.insert(entry.shape.qualified_name());
     }
@@ -219,13 +246,8 @@ impl History {
     /// Notes that a table may have lost rows without records.
     pub fn note_extra_rows(&mut self, oid: u32, reason: &'static str) {
         if let Some(entry) = self.entries.get(&oid) {
-            self.extra_rows.insert(entry.shape.qualified_name(), Some(reason));
+            self.extra_rows.insert(entry.shape.qualified_name(), reason);
         }
-    }
-
-    /// Notes that a truncation is sent to a table's copies, or else why they keep their rows.
-    pub fn note_emptied(&mut self, name: String, obstacle: Option<&'static str>) {
-        self.extra_rows.insert(name, obstacle);
     }
 
     /// The qualified names of all tables.
@@ -291,7 +313,7 @@ impl History {
                     && entry.former_table_names.is_empty()
             };
             if is_wanted(&shape) && !self.entries.values().any(is_successor) {
-                self.extra_rows.insert(shape.qualified_name(), Some("it was dropped, renamed or unpublished"));
+                self.extra_rows.insert(shape.qualified_name(), "it was dropped, renamed or unpublished");
             }
         }
 
@@ -309,6 +331,7 @@ impl History {
             entry.since = Lsn(0);
             entry.selection = None;
             entry.looked_up_at = None;
+            entry.write_count = None;
             entry.schema_memberships.clear();
             entry.shape.storage = None;
             entry.shape.listings.clear();
@@ -325,10 +348,7 @@ impl History {
     /// Queues repairs, except for [unread](Self::unread) tables. It must precede [`Self::take_offsets`].
     pub fn report<W>(&mut self, repeats: bool, incremental: &mut Incremental<W>, warnings: &Warnings) {
         for (name, reason) in std::mem::take(&mut self.extra_rows) {
-            match reason {
-                Some(reason) => incremental.note_extra_rows(&name, reason),
-                None => incremental.note_repaired(&name),
-            }
+            incremental.note_extra_rows(&name, reason);
         }
         if self.changed_gaps.is_empty() {
             return;
@@ -340,7 +360,7 @@ impl History {
             let name = entry.shape.qualified_name();
             closed.remove(&name);
             if !gap.is_reported && !gap.is_initial && !repeats {
-                let problem = format!("Table {name} needs a new snapshot, since {}.", gap.reason);
+                let problem = format!("Table {name} has changed without records, since {}.", gap.reason);
                 incremental.note_missing_rows(&name, &problem);
                 gap.is_reported = true;
                 self.changed.insert(*oid);
@@ -365,11 +385,15 @@ impl History {
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
         self.departed.remove(&shape.oid);
-        let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
+        let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry {
+            shape: shape.clone(),
+            write_count: Some(0),
+            ..Entry::default()
+        });
 
         let old_name = entry.shape.qualified_name();
         if old_name != shape.qualified_name() {
-            self.extra_rows.insert(old_name.clone(), Some("it was renamed"));
+            self.extra_rows.insert(old_name.clone(), "it was renamed");
             self.changed_gaps.insert(old_name);
             if let Some(gap) = &mut entry.gap {
                 gap.is_reported = false;

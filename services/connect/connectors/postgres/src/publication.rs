@@ -3,6 +3,9 @@
 //! PostgreSQL rejects an UPDATE or DELETE of a table that has no replica identity, if a publication would send it. So
 //! the connector creates two: one lists the captured tables that have an identity, and the other publishes only inserts
 //! and truncations. The event trigger keeps the lists current within the transaction that changes a table.
+//!
+//! PostgreSQL 18 rejects them too if the identity has a generated column that is not published. Both publications
+//! therefore have the stored ones, and an identity with a virtual one counts as none.
 
 use std::collections::BTreeMap;
 
@@ -61,6 +64,10 @@ impl Publications {
             *self = Self::find(connection, settings).await?;
         }
 
+        if self.names.len() == 2 && connection.version >= 18 {
+            self.publish_generated_columns(connection).await?;
+        }
+
         let is_superuser = connection.query_one("SELECT current_setting('is_superuser')::bool").await?.is_true(0);
         self.has_trigger = is_superuser && self.names.len() == 2 && self.is_maintained(settings);
         if self.has_trigger {
@@ -68,6 +75,21 @@ impl Publications {
             if is_alone && self.has_all_tables[1] {
                 remove_uncaptured(connection, settings).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Changes both publications in one transaction, since the stream fails where they differ.
+    async fn publish_generated_columns(&self, connection: &mut Connection) -> Result<()> {
+        let sql = format!(
+            "SELECT bool_or(pubgencols <> 's') AND bool_and(pg_has_role(pubowner, 'USAGE')) FROM pg_publication \
+             WHERE pubname IN ({})",
+            catalog::literals(&self.names)
+        );
+        if connection.query_one(&sql).await?.is_true(0) {
+            let alter =
+                |name: &String| format!("ALTER PUBLICATION {} SET (publish_generated_columns = stored);", quote(name));
+            connection.query(&self.names.iter().map(alter).collect::<String>()).await?;
         }
         Ok(())
     }
@@ -236,10 +258,9 @@ pub async fn unpublished_operation(connection: &mut Connection, settings: &Setti
 
 async fn create(connection: &mut Connection, settings: &Settings, is_first: bool) -> Result<()> {
     let mode = settings.config.string("publication.autocreate.mode");
-    // pgoutput looks a publication up as of each change, so a new one cannot serve the changes before it.
-    if mode == "disabled" || !is_first {
-        return Err(Error::config(format_args!("publication {} does not exist", settings.publication))
-            .with_remedy("Create it. If it was dropped, drop the slot too and reset the connector's offsets."));
+    let missing = Error::config(format_args!("publication {} does not exist", settings.publication));
+    if mode == "disabled" {
+        return Err(missing.with_remedy("Create it."));
     }
 
     let [main, inserts] = settings.publications().map(|name| quote(&name));
@@ -250,6 +271,12 @@ async fn create(connection: &mut Connection, settings: &Settings, is_first: bool
         "CREATE PUBLICATION {main} WITH (publish = 'insert, update, delete, truncate'{root}); \
          CREATE PUBLICATION {inserts} {scope} WITH (publish = 'insert, truncate'{root});"
     );
+
+    // The migration or the restore that has dropped it would fail if it could not create it again.
+    if !is_first {
+        let remedy = format!("Create it as it was, or run: DROP PUBLICATION IF EXISTS {inserts}; {sql}");
+        return Err(missing.with_remedy(remedy));
+    }
 
     connection.query(&sql).await.map(drop).map_err(|error| {
         let remedy = "Only a superuser can publish all tables: set publication.autocreate.mode=filtered, or create \

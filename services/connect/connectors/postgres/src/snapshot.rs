@@ -144,7 +144,8 @@ impl Slice {
         let large: Vec<_> = self.tables.iter().filter(|table| progress.is_large(table.oid)).cloned().collect();
         for listed in large.iter().take(CEILINGS_MAX) {
             let (_, relation, _) = self.published(listed, shared).await?;
-            let table = Table::new(&relation, Description::read(&mut self.connection, &relation).await?, shared);
+            let description = Description::read(&mut self.connection, &shared.settings, &relation).await?;
+            let table = Table::new(&relation, description, shared);
             let order = Order::of(&table);
             if table.is_keyed
                 && !order.is_hashed
@@ -192,8 +193,8 @@ impl Slice {
         }
     }
 
-    /// Returns the published part of a table, with its row filter. If the table is read from its first row, a
-    /// truncation replaces the outdated rows in its topic.
+    /// Returns the published part of a table, with its row filter. If the table is read from its first row, its
+    /// copies lose their outdated rows.
     async fn load(
         &mut self,
         listed: &Listed,
@@ -203,7 +204,7 @@ impl Slice {
         batch: &mut Batch,
     ) -> Result<(Table, Option<String>)> {
         let (shape, relation, row_filter) = self.published(listed, shared).await?;
-        let description = Description::read(&mut self.connection, &relation).await?;
+        let description = Description::read(&mut self.connection, &shared.settings, &relation).await?;
 
         let mut is_outdated = false;
         if shared.streams() {
@@ -214,8 +215,8 @@ impl Slice {
         if is_outdated {
             shared.streamed.invalidate(&table.id, &table.name());
         }
-        if is_outdated && progress.is_repeat && !shared.settings.common.skips("t") {
-            self.truncate(&table, shared, batch);
+        if is_outdated && progress.is_repeat {
+            self.remove_outdated_rows(&table, shared, batch);
         }
 
         // The topic may have rows from the stream which the migration has removed, or which lie above the ceiling.
@@ -228,21 +229,23 @@ impl Slice {
 
     /// A table's shape, its published columns, and its row filter.
     async fn published(&mut self, listed: &Listed, shared: &Shared) -> Result<(Shape, Relation, Option<String>)> {
-        let shape = Shape::read(&mut self.connection, [listed.oid]).await?.pop();
+        let shape = Shape::read(&mut self.connection, &shared.settings, [listed.oid]).await?.pop();
         let shape = shape.ok_or_else(|| malformed("a locked table does not exist"))?;
         let restriction = shared.publications.restriction(&mut self.connection, &listed.schema, &listed.name).await?;
         let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
         Ok((shape, relation, restriction.rows))
     }
 
-    fn truncate(&self, table: &Table, shared: &mut Shared, batch: &mut Batch) {
-        if shared.settings.common.diverts_truncations() {
-            let obstacle = "it is read again without a truncation, which a transform would drop or reroute";
-            shared.history.note_emptied(table.name(), Some(obstacle));
+    /// Sends a truncation if that reaches the copies, and otherwise has a table with a key repaired.
+    fn remove_outdated_rows(&self, table: &Table, shared: &mut Shared, batch: &mut Batch) {
+        let common = &shared.settings.common;
+        if common.skips("t") || common.diverts_truncations() {
+            if table.is_keyed {
+                shared.history.note_extra_rows(table.relation.oid, "it is read again without a truncation");
+            }
             return;
         }
 
-        shared.history.note_emptied(table.name(), None);
         let provenance = self.provenance("true");
         let rows = [Value::Null, Value::Null];
         batch.records.push(shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null));
