@@ -47,6 +47,21 @@ def a_table_from_another_database_is_looked_up(it):
     it.expect_status("highwater connect snapshot")
 
 
+def a_table_like_one_of_another_database_has_all_its_changes(it):
+    """The server no longer had the table's first definition, so the changes before the next DDL were skipped."""
+    it.sql("CREATE TABLE shop.template (id int PRIMARY KEY, n int)")
+    it.start()
+    it.catch_up()
+    with it.stopped():
+        it.sql("CREATE TABLE tenant LIKE shop.template", "INSERT INTO tenant VALUES (1, 1)",
+               "CREATE INDEX i ON tenant (n)", "INSERT INTO tenant VALUES (2, 2)", "ALTER TABLE tenant DROP n",
+               "INSERT INTO tenant VALUES (3)")
+    it.catch_up()
+    changes = [(event["op"], event["after"]) for event in it.events("tenant")]
+    assert changes == [("c", {"id": 1, "n": 1}), ("c", {"id": 2, "n": 2}), ("c", {"id": 3})], changes
+    assert "tenant" not in it.status()
+
+
 def only_committed_rows_of_xa_and_savepoints_arrive(it):
     it.sql("CREATE TABLE plain (id int) ENGINE = MyISAM")
     it.start()
@@ -148,4 +163,5 @@ CHECKS = [changes_arrive_with_the_older_keys, ddl_while_stopped_applies_at_its_p
           compressed_events_are_read, a_large_transaction_resumes_in_its_middle, a_write_in_statement_format_fails,
           a_partial_row_image_fails, changes_without_row_events_raise_warnings,
           a_generated_key_is_read_although_the_server_hides_it,
+          a_table_like_one_of_another_database_has_all_its_changes,
           a_statement_that_only_reads_captured_tables_is_passed]

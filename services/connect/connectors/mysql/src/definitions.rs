@@ -3,11 +3,11 @@
 //! The server has only the current definition. It holds for an earlier place in the binlog if no DDL since then has
 //! changed the table, which is checked by reading ahead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Error, Result};
 
-use crate::binlog::{Binlog, Content, OpenError, Step};
+use crate::binlog::{Binlog, Content, OpenError, Statement, Step};
 use crate::connection::{Connection, DENIED, MISSING, quote_table};
 use crate::ddl;
 use crate::history::tables_of;
@@ -58,6 +58,17 @@ pub async fn adopt(shared: &mut Shared, at: &Checkpoint) -> std::result::Result<
     Ok(statements)
 }
 
+/// The table whose definition a `CREATE TABLE ... LIKE` gives to a table that is or may become captured.
+pub fn model_of(statement: &Statement, shared: &Shared) -> Option<TableName> {
+    let parsed = ddl::parse(&statement.sql, &session(&shared.server, statement)).ok()?;
+    let ddl::Statement::CreateTable { name, if_absent, content: Ok(ddl::Content::Like(model)) } = parsed else {
+        return None;
+    };
+
+    let has_no_effect = if_absent && shared.history.catalog().table(&name).is_some();
+    (shared.settings.captures_database(&name.database) && !has_no_effect).then_some(model)
+}
+
 pub async fn show(connection: &mut Connection, server: &Server, name: &TableName) -> Result<Shown> {
     parse(&show_text(connection, name).await?, server, name)
 }
@@ -79,10 +90,12 @@ pub fn parse(ddl: &[u8], server: &Server, name: &TableName) -> Result<Shown> {
 /// Other tables of the captured databases are read too, since a migration may rename them to captured ones.
 async fn show_missing(shared: &mut Shared) -> Result<BTreeMap<TableName, Shown>> {
     let is_recovery = shared.settings.snapshot_mode == SnapshotMode::Recovery;
+    let sought = followable_sought(shared).await?;
+
     let mut tables = BTreeMap::new();
     for name in shared.list_tables().await? {
         let is_needed = shared.settings.decodes(&name);
-        let is_wanted = is_needed || shared.settings.captures_database(&name.database);
+        let is_wanted = is_needed || shared.settings.captures_database(&name.database) || sought.contains(&name);
         if !is_wanted || (shared.history.catalog().table(&name).is_some() && !is_recovery) {
             continue;
         }
@@ -98,6 +111,17 @@ async fn show_missing(shared: &mut Shared) -> Result<BTreeMap<TableName, Shown>>
         }
     }
     Ok(tables)
+}
+
+/// The sought tables, apart from those of a database whose DDL the binlog lacks.
+async fn followable_sought(shared: &mut Shared) -> Result<BTreeSet<TableName>> {
+    let mut sought = shared.history.sought().clone();
+    if !sought.is_empty() {
+        let databases = sought.iter().map(|name| name.database.clone()).collect();
+        let unlogged = shared.server.unlogged(&mut shared.connection, databases).await?;
+        sought.retain(|name| !unlogged.contains(&name.database));
+    }
+    Ok(sought)
 }
 
 /// Removes the tables and databases that DDL after the checkpoint has changed.

@@ -33,6 +33,8 @@ pub struct History {
     pub version: u64,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
+    /// The tables that are not captured, and whose definitions have been needed since the last DDL.
+    sought: BTreeSet<TableName>,
     /// Whether definitions or gaps have changed since the warnings were updated.
     pub needs_report: bool,
 }
@@ -53,6 +55,7 @@ impl History {
             unchecked: BTreeSet::new(),
             version: 0,
             has_searched: false,
+            sought: BTreeSet::new(),
             needs_report: true,
         }
     }
@@ -158,6 +161,15 @@ impl History {
         self.catalog.clear();
     }
 
+    /// Returns whether the server has to be asked for a definition. It is asked once between two DDL statements.
+    pub fn seek(&mut self, name: &TableName) -> bool {
+        self.catalog.table(name).is_none() && self.sought.insert(name.clone())
+    }
+
+    pub fn sought(&self) -> &BTreeSet<TableName> {
+        &self.sought
+    }
+
     /// Takes a definition from the server.
     pub fn define(&mut self, name: &TableName, shown: TableDefinition) {
         self.set_table(name, self.catalog.with_lineage(name, shown));
@@ -219,6 +231,7 @@ impl History {
         for change in &changes {
             self.version += 1;
             self.has_searched = false;
+            self.sought.clear();
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
             self.unchecked.extend(tables_of(change).into_iter().cloned());

@@ -17,6 +17,7 @@ use self::tables::Tables;
 use self::transaction::Transaction;
 use crate::binlog::{Binlog, Content, OpenError, Outcome, Stamp, Step};
 use crate::connection::malformed;
+use crate::definitions;
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Offset, Position};
 use crate::schema::{Change, TableName};
@@ -173,6 +174,11 @@ impl Stream {
             Content::Rows(rows) => emitter.handle_rows(&rows, self.tables.binding(rows.table_id)?)?,
             Content::RowsQuery(sql) => transaction.query = self.includes_queries.then_some(sql),
             Content::Statement(statement) => {
+                let model = definitions::model_of(&statement, emitter.shared);
+                if model.is_some_and(|model| emitter.shared.history.seek(&model)) {
+                    return Ok(Some(Stop::Undefined));
+                }
+
                 let changes = emitter.handle_statement(&statement)?;
                 self.tables.forget(&changes);
                 if !changes.is_empty() {
