@@ -9,7 +9,8 @@ from tables import create, insert, tables
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
 COMMON = {"key.converter": JSON, "value.converter": JSON, "value.converter.replace.null.with.default": False,
-          "extended.headers.enabled": False, "include.schema.changes": False, "skipped.operations": "none"}
+          "extended.headers.enabled": False, "include.schema.changes": False, "skipped.operations": "none",
+          "enable.time.adjuster": True, "zero.date.handling.mode": "substitute"}
 WITHOUT_EDGES = {"table.exclude.list": r"shop\.edges.*"}
 MODES = {
     "usual": {},

@@ -103,6 +103,24 @@ def columns_with_one_field_name_fail(it):
     assert messages[0].key() is None, "a unique column with nulls is no key"
 
 
+def a_key_that_could_merge_rows_is_an_error(it):
+    keys = {"times": ("datetime(6)", "'2020-01-01 00:00:00.001'", "'2020-01-01 00:00:00.001001'"),
+            "sums": ("decimal(30)", 10**25, 10**25 + 1),
+            "signs": ("varchar(1) CHARACTER SET cp932", "x'81e0'", "x'8790'")}
+    for table, (kind, exact, _) in keys.items():
+        it.sql(f"CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)", f"INSERT INTO {table} VALUES ({exact}, 1)")
+    it.start({"time.precision.mode": "connect", "decimal.handling.mode": "double"})
+    it.catch_up()
+
+    remedies = {"times": {"decimal.handling.mode": "double"}, "sums": {}, "signs": {"errors.tolerance": "all"}}
+    for table, (_, _, rounded) in keys.items():
+        it.sql(f"INSERT INTO {table} VALUES ({rounded}, 2)")
+        it.expect_status("FAILED", f"{table}.id", "could merge rows")
+        it.put(remedies[table])
+        it.catch_up()
+    assert [[event["after"]["n"] for event in it.events(table)] for table in keys] == [[1, 2], [1, 2], [1]]
+
+
 def a_request_without_a_stream_is_rejected(it):
     request = '{"type": "execute-snapshot", "data": {"data-collections": [".*"]}}'
     it.start({"snapshot.mode": "initial_only", "signal.request.1": request})
@@ -196,4 +214,5 @@ CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
           an_excluded_column_stays_hidden_in_copies_and_renamed_tables,
           a_warning_of_extra_rows_lasts_until_it_is_acknowledged,
+          a_key_that_could_merge_rows_is_an_error,
           a_cascade_is_captured_or_named]

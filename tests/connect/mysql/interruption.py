@@ -7,8 +7,8 @@ from servers import SMALL_COMMITS
 ROWS = 25_000
 
 
-def kill_in_table(it: Capture, table: str, keys: dict[str, str] | None = None) -> None:
-    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0} | (keys or {}))
+def kill_in_table(it: Capture, table: str) -> None:
+    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0})
     it.wait_for_cursor(table)
     it.worker.kill()
     assert len(it.events(table)) < ROWS, "the table must be partly read"
@@ -47,28 +47,6 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     assert "streamed_page" not in str(it.worker.call("GET", f"{it.path}/offsets"))
     it.expect_status(f"repeats in {it.name}.widened")
     assert ".outbox" not in it.status()
-
-
-def a_rounded_key_hides_no_row_and_has_a_warning(it: Capture) -> None:
-    """The snapshot took the old row for the one that the stream had inserted."""
-    keys = {"times": ("datetime(6)", "'2020-01-01 00:00:00.000001'", "'2020-01-01 00:00:00.000002'"),
-            "sums": ("decimal(30)", str(10**25 + 1), str(10**25 + 2)),
-            "signs": ("varchar(1) CHARACTER SET cp932", "x'81e0'", "x'8790'")}
-    for table, (kind, old, _) in keys.items():
-        it.sql(f"CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)", f"INSERT INTO {table} VALUES ({old}, 1)")
-    it.sql("CREATE TABLE whole LIKE sums", "INSERT INTO whole VALUES (1, 1)")
-    it.sql("CREATE TABLE whole_signs LIKE signs", "INSERT INTO whole_signs VALUES (x'82a0', 1)")
-    it.fill("items", range(ROWS))
-    kill_in_table(it, "items", {"time.precision.mode": "connect", "decimal.handling.mode": "double"})
-    for table, (_, _, new) in keys.items():
-        it.sql(f"INSERT INTO {table} VALUES ({new}, 2)")
-    it.worker.start()
-
-    it.catch_up()
-    for table in keys:
-        assert {event["after"]["n"] for event in it.events(table)} == {1, 2}, table
-        it.expect_status(f"keys of {it.name}.{table}")
-    assert ".whole" not in it.status()
 
 
 def a_table_that_starts_over_has_a_lasting_warning(it: Capture) -> None:
@@ -115,4 +93,4 @@ def a_forbidden_lock_has_a_warning(it: Capture) -> None:
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
           a_keyless_table_whose_sent_rows_change_has_a_warning, a_forbidden_lock_has_a_warning,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
-          a_table_that_starts_over_has_a_lasting_warning, a_rounded_key_hides_no_row_and_has_a_warning]
+          a_table_that_starts_over_has_a_lasting_warning]

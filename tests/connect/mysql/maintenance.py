@@ -115,15 +115,30 @@ def unlogged_ddl_is_noticed(it: Capture) -> None:
     it.expect_status("items.plain is left out")
 
 
-def a_changed_date_has_a_warning(it: Capture) -> None:
-    it.sql("CREATE TABLE days (id int PRIMARY KEY, zero date, early date, fine date)", "SET sql_mode = ''",
-           "INSERT INTO days VALUES (1, '0000-00-00', NULL, '2020-01-01')")
+def an_early_year_is_kept_and_a_zero_date_is_an_error(it: Capture) -> None:
+    """0001-01-01 became 2001-01-01, and a zero date null or 1970-01-01."""
+    def days() -> list[int | None]:
+        it.catch_up()
+        return [event["after"]["day"] for event in it.events("days")]
+
+    def insert(id: int, day: str) -> None:
+        it.sql("SET sql_mode = ''", f"INSERT INTO days VALUES ({id}, '{day}')")
+
+    it.sql("CREATE TABLE days (id int PRIMARY KEY, day date)")
+    insert(1, "0001-01-01")
     it.start()
-    it.catch_up()
-    it.sql("INSERT INTO days VALUES (2, NULL, '0001-01-01', NULL)")
-    it.expect_lasting("days.early")
-    it.expect_status("days.zero")
-    assert "days.fine" not in it.status()
+    assert days() == [-719_162]
+
+    insert(2, "0000-00-00")
+    it.expect_status("FAILED", "days.day", "zero.date.handling.mode=substitute")
+    it.put({"zero.date.handling.mode": "substitute"})
+    assert days() == [-719_162, None]
+
+    with it.stopped():
+        it.put({"errors.tolerance": "all", "enable.time.adjuster": True})
+    insert(3, "2024-00-10")
+    insert(4, "0070-01-02")
+    assert days() == [-719_162, None, 1]
 
 
 def a_default_is_read_in_the_zone_of_its_session(it: Capture) -> None:
@@ -181,7 +196,8 @@ def a_lost_binlog_has_a_warning_after_new_offsets(it: Capture) -> None:
 
 
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
-          unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
+          unlogged_ddl_is_noticed, an_early_year_is_kept_and_a_zero_date_is_an_error,
+          a_default_is_read_in_the_zone_of_its_session,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
           a_lost_binlog_has_a_warning_after_new_offsets, an_unrecognized_copy_has_one_warning,
           a_copy_that_renames_an_excluded_column_has_a_warning]

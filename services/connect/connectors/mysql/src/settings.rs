@@ -77,7 +77,13 @@ const OWN_KEYS: &[Key] = &[
     Key::new("bigint.unsigned.handling.mode", KeyType::Choice(&["long", "precise"]), "The type of `BIGINT UNSIGNED`.")
         .default("long"),
     Key::new("enable.time.adjuster", KeyType::Boolean, "Whether years below 100 are moved to 1970 to 2069.")
-        .default("true"),
+        .default("false"),
+    Key::new(
+        "zero.date.handling.mode",
+        KeyType::Choice(&["fail", "substitute"]),
+        "Whether a date such as `0000-00-00` is an error, or becomes null, the column's default or 1970-01-01.",
+    )
+    .default("fail"),
     Key::new(
         "schema.history.internal.skip.unparseable.ddl",
         KeyType::Boolean,

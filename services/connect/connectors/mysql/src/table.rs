@@ -42,14 +42,13 @@ impl Table {
                 && !aliases.iter().any(|alias| common.columns.excludes(alias))
         };
         let value_columns: Vec<_> = (0..columns.len()).filter(is_allowed).collect();
-        let is_used = |index| {
-            has_signals || [&value_columns, &key_columns, &primary_key].iter().any(|used| used.contains(&index))
-        };
+        let identifying = [key_columns.as_slice(), &primary_key].concat();
+        let is_used = |index| has_signals || value_columns.contains(&index) || identifying.contains(&index);
 
         let mut table = Self {
             name: name.clone(),
             definition: definition.clone(),
-            row_type: RowType::new(name, definition, &Modes::new(&common.config), &is_used)?,
+            row_type: RowType::new(name, definition, &Modes::new(&common.config), &is_used, &identifying)?,
             is_captured: shared.settings.captures(name),
             collection: Collection::new(common, &name.database, &name.table),
             qualified_name,
@@ -61,7 +60,6 @@ impl Table {
         table.check_field_names(common)?;
         table.report_inherited_exclusions(shared);
         table.report_namesakes(shared);
-        table.row_type.warnings = shared.context.warnings.clone();
         table.define_schemas(common, &shared.sources);
         Ok(table)
     }

@@ -18,11 +18,8 @@ mod table_map;
 mod tests;
 mod time;
 
-use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeSet;
-
 use highwater_connect_api::model::{SchemaBuilder, Type, Value};
-use highwater_connect_api::{Error, Header, Result, WarningKind, Warnings};
+use highwater_connect_api::{Error, Header, Result};
 use highwater_connect_capture::hints::Columns;
 
 use self::cell::Cell;
@@ -37,14 +34,6 @@ use crate::schema::{Base, Column, DEFINITION_REMEDY, TableDefinition, TableName}
 
 /// Reads the rows of one definition of a table. A row has one value for each column; that of an unused column is null.
 pub struct RowType {
-    /// Where changed dates and rounded keys are reported.
-    pub warnings: Warnings,
-    /// The columns whose dates are reported. A table may have a zero date in every row.
-    reported: RefCell<BTreeSet<u32>>,
-    /// The ids of the primary key's columns whose fields cannot tell all values apart.
-    rounded_key: Vec<u32>,
-    /// Set once a key was rounded.
-    reported_rounding: OnceCell<()>,
     name: TableName,
     table: TableDefinition,
     /// `None` for an unused column.
@@ -55,11 +44,13 @@ pub struct RowType {
 pub struct RowFormat(Vec<Storage>);
 
 impl RowType {
+    /// `key_columns` identify a row or its records, so a value that could be taken for another is an error there.
     pub fn new(
         name: &TableName,
         table: &TableDefinition,
         modes: &Modes,
         is_used: &dyn Fn(usize) -> bool,
+        key_columns: &[usize],
     ) -> Result<Self> {
         if table.is_versioned {
             let cause = format!("{name} is system-versioned, so its row events mix current rows and their history");
@@ -68,27 +59,10 @@ impl RowType {
 
         let mut mappings = Vec::new();
         for (index, column) in table.columns.iter().enumerate() {
-            let mapping = is_used(index).then(|| Mapping::new(column, modes)).transpose();
+            let mapping = is_used(index).then(|| Mapping::new(column, modes, key_columns.contains(&index))).transpose();
             mappings.push(mapping.map_err(|error| about_column(error, name, column))?);
         }
-
-        let may_round = |index: &usize| mappings[*index].as_ref().is_some_and(Mapping::may_round);
-        let rounded_key =
-            table.primary_key().into_iter().filter(may_round).map(|index| table.columns[index].id).collect();
-        Ok(Self {
-            warnings: Warnings::default(),
-            reported: RefCell::default(),
-            rounded_key,
-            reported_rounding: OnceCell::new(),
-            name: name.clone(),
-            table: table.clone(),
-            mappings,
-        })
-    }
-
-    /// Whether a handling mode or a character set can give two rows the same values in the primary key.
-    pub fn may_round_key(&self) -> bool {
-        !self.rounded_key.is_empty()
+        Ok(Self { name: name.clone(), table: table.clone(), mappings })
     }
 
     /// The type of a used column's field.
@@ -134,7 +108,7 @@ impl RowType {
         let mut values = Vec::with_capacity(self.mappings.len());
         for ((selected, column), mapping) in row.into_iter().zip(&self.table.columns).zip(&self.mappings) {
             let value = match mapping {
-                Some(mapping) => self.value(column, mapping, Cell::of_result(selected, &column.ty)),
+                Some(mapping) => mapping.value(Cell::of_result(selected, &column.ty)),
                 None => Ok(Value::Null),
             };
             values.push(value.map_err(|error| about_column(error, &self.name, column))?);
@@ -166,7 +140,7 @@ impl RowType {
             let bytes = if is_null { &[] } else { storage.take(rows).ok_or_else(|| self.malformed("a row"))? };
             let value = match self.mappings.get(index) {
                 Some(Some(mapping)) if is_null => mapping.value(Some(Cell::Null)),
-                Some(Some(mapping)) => self.value(&self.table.columns[index], mapping, storage.cell(bytes)),
+                Some(Some(mapping)) => mapping.value(storage.cell(bytes)),
                 Some(None) => Ok(Value::Null),
                 None => continue,
             };
@@ -176,50 +150,6 @@ impl RowType {
             }
         }
         failure.map_or(Ok(values), Err)
-    }
-
-    #[inline]
-    fn value(&self, column: &Column, mapping: &Mapping, cell: Option<Cell<'_>>) -> Result<Value> {
-        if mapping.changes_date(cell.as_ref()) && self.reported.borrow_mut().insert(column.id) {
-            self.warn_of_changed_date(column);
-        }
-        if self.may_round_key() {
-            self.maybe_warn_of_rounded_key(column, mapping, cell.as_ref());
-        }
-        mapping.value(cell)
-    }
-
-    #[cold]
-    fn maybe_warn_of_rounded_key(&self, column: &Column, mapping: &Mapping, cell: Option<&Cell<'_>>) {
-        let is_rounded = self.rounded_key.contains(&column.id) && cell.is_some_and(|cell| mapping.rounds(cell));
-        if !is_rounded || self.reported_rounding.set(()).is_err() {
-            return;
-        }
-
-        let subject = format!("keys of {}", self.name);
-        let (loss, remedy) = match column.ty.base {
-            Base::Decimal => ("digits", "remove decimal.handling.mode"),
-            Base::Time | Base::DateTime => ("digits", "remove time.precision.mode"),
-            _ => ("the difference between two codes for one character", "convert the column to utf8mb4"),
-        };
-        let message = format!(
-            "Some {subject} lose {loss} of {} in records, so copies merge any rows whose keys differ only there. If \
-             there can be such rows, {remedy}, drop the copies, and run `highwater connect snapshot --replace` for \
-             the table. Then acknowledge this warning.",
-            column.name
-        );
-        self.warnings.raise_lasting(WarningKind::Other, &subject, message);
-    }
-
-    #[cold]
-    fn warn_of_changed_date(&self, column: &Column) {
-        let subject = format!("dates of {}.{}", self.name, column.name);
-        let message = format!(
-            "Some {subject} are changed in records: a zero date becomes null, the default or 1970-01-01, and a year \
-             below 100 gets a century. Update these rows to real dates or NULL. To keep such a year, set \
-             enable.time.adjuster=false and take a snapshot."
-        );
-        self.warnings.raise_lasting(WarningKind::Other, &subject, message);
     }
 
     fn malformed(&self, what: &str) -> Error {

@@ -96,9 +96,9 @@ impl Emitter<'_> {
             Some(before) => !table.has_same_key(before, after) && !settings.common.skips("u"),
             None => !settings.common.skips("c"),
         });
-        if table.primary_key.is_empty() || table.row_type.may_round_key() {
+        if table.primary_key.is_empty() {
             if created.is_some() && table.has_record_key() {
-                streamed.warn_of_repeats(name, "the table has no primary key, or records round it");
+                streamed.warn_of_repeats(name, "the table has no primary key");
             }
             return;
         }

@@ -25,6 +25,7 @@ pub struct Modes {
     pub(super) time: TimeMode,
     pub(super) is_unsigned_precise: bool,
     pub(super) adjusts_years: bool,
+    pub(super) substitutes_zero_dates: bool,
 }
 
 /// One used column.
@@ -33,6 +34,8 @@ pub struct Mapping {
     modes: Modes,
     charset: Charset,
     is_optional: bool,
+    /// Whether the column is in a key, and its field has fewer values than it has.
+    may_merge_keys: bool,
     default: Option<Value>,
 }
 
@@ -44,12 +47,13 @@ impl Modes {
             time: TimeMode::new(config.string("time.precision.mode")),
             is_unsigned_precise: config.string("bigint.unsigned.handling.mode") == "precise",
             adjusts_years: config.boolean("enable.time.adjuster"),
+            substitutes_zero_dates: config.string("zero.date.handling.mode") == "substitute",
         }
     }
 }
 
 impl Mapping {
-    pub fn new(column: &Column, modes: &Modes) -> Result<Self> {
+    pub fn new(column: &Column, modes: &Modes, is_key: bool) -> Result<Self> {
         let name = column.ty.charset.as_deref().unwrap_or("binary");
         let charset = Charset::named(name).ok_or_else(|| {
             Error::config(format_args!("the character set {name} is not supported")).with_remedy(
@@ -62,8 +66,14 @@ impl Mapping {
                 .with_remedy("List the column in column.exclude.list, or make it a VARCHAR and take a new snapshot."));
         }
 
-        let ty = column.ty.clone();
-        let mapping = Self { ty, modes: *modes, charset, is_optional: column.is_nullable, default: None };
+        let mapping = Self {
+            ty: column.ty.clone(),
+            modes: *modes,
+            charset,
+            is_optional: column.is_nullable,
+            may_merge_keys: is_key && may_round(&column.ty, modes, charset),
+            default: None,
+        };
         let default = column.default.as_ref().and_then(|literal| mapping.default_of(literal));
         Ok(Self { default, ..mapping })
     }
@@ -123,33 +133,22 @@ impl Mapping {
         enumeration(&escaped.join(","))
     }
 
-    /// Whether the field gets another date than the cell has, or null in its place.
-    #[inline]
-    pub fn changes_date(&self, cell: Option<&Cell<'_>>) -> bool {
-        let Some(&Cell::Local(date, _)) = cell else { return false };
-        is_zero(date) || (self.modes.adjusts_years && time::adjusted(date) != date)
-    }
-
-    /// Whether the field has fewer digits than the column, or fewer codes for a character.
-    pub fn may_round(&self) -> bool {
-        match self.ty.base {
-            Base::Time | Base::DateTime => {
-                self.modes.time == TimeMode::Connect && self.ty.scale > time::MILLISECOND_DIGITS
-            }
-            Base::Decimal => matches!(self.modes.decimal, DecimalMode::Double) && self.ty.length > f64::DIGITS,
-            base => base.is_text() && self.charset.has_duplicate_codes(),
-        }
-    }
-
-    /// Whether a value of a column that [may round](Self::may_round) has the same field as another value.
-    pub fn rounds(&self, cell: &Cell<'_>) -> bool {
-        if let Cell::Bytes(bytes) = cell { self.charset.is_duplicate_code(bytes) } else { cell.needs_full_precision() }
-    }
-
     /// The field's value for a cell, which is `None` if it could not be read.
     #[inline]
     pub fn value(&self, cell: Option<Cell<'_>>) -> Result<Value> {
-        cell.and_then(|cell| self.convert(cell)).ok_or_else(|| self.unfit())
+        let cell = cell.ok_or_else(|| self.unfit())?;
+        if matches!(cell, Cell::Local(date, _) if is_zero(date)) && !self.modes.substitutes_zero_dates {
+            return Err(zero_date());
+        }
+        if self.may_merge_keys && self.rounds(&cell) {
+            return Err(self.merged_key());
+        }
+        self.convert(cell).ok_or_else(|| self.unfit())
+    }
+
+    /// Whether a value of a column that [may round](may_round) has the same field as another value.
+    fn rounds(&self, cell: &Cell<'_>) -> bool {
+        if let Cell::Bytes(bytes) = cell { self.charset.is_duplicate_code(bytes) } else { cell.needs_full_precision() }
     }
 
     #[inline]
@@ -224,7 +223,7 @@ impl Mapping {
         })
     }
 
-    /// As in Debezium, a zero date is null. In a required field it is the default, or else the epoch.
+    /// The substitute for a zero date is Debezium's: null, and in a required field the default or else the epoch.
     fn local(&self, date: Date, time: i64) -> Option<Value> {
         if is_zero(date) {
             return if self.is_optional { Some(Value::Null) } else { self.default.clone().or_else(|| self.instant(0)) };
@@ -262,6 +261,37 @@ impl Mapping {
         };
         Error::data(cause).with_remedy(remedy)
     }
+
+    #[cold]
+    fn merged_key(&self) -> Error {
+        let (loss, remedy) = match self.ty.base {
+            Base::Decimal => ("digits", "Set decimal.handling.mode to precise or string."),
+            Base::Time | Base::DateTime => ("digits", "Set time.precision.mode=adaptive_time_microseconds."),
+            _ => (
+                "the difference between two codes of one character",
+                "Convert the column to utf8mb4, and pass the earlier changes with errors.tolerance=all. Then take a \
+                 snapshot of the table.",
+            ),
+        };
+        Error::data(format_args!("a key would lose {loss}, so that copies could merge rows")).with_remedy(remedy)
+    }
+}
+
+/// Whether a field has fewer digits than its column, or fewer codes for a character.
+fn may_round(ty: &ColumnType, modes: &Modes, charset: Charset) -> bool {
+    match ty.base {
+        Base::Time | Base::DateTime => modes.time == TimeMode::Connect && ty.scale > time::MILLISECOND_DIGITS,
+        Base::Decimal => matches!(modes.decimal, DecimalMode::Double) && ty.length > f64::DIGITS,
+        base => base.is_text() && charset.has_duplicate_codes(),
+    }
+}
+
+#[cold]
+fn zero_date() -> Error {
+    Error::data("a date has a zero year, month or day, which its field cannot hold").with_remedy(
+        "Set zero.date.handling.mode=substitute to send null, or in a NOT NULL column the default or 1970-01-01. Or \
+         list the column in column.exclude.list.",
+    )
 }
 
 /// `SHOW CREATE TABLE` has `?` for a character of four bytes. Only a duplicate proves that it is no question mark.

@@ -11,7 +11,8 @@ const MODES: Modes = Modes {
     binary: Form::Hex,
     time: TimeMode::Adaptive,
     is_unsigned_precise: false,
-    adjusts_years: true,
+    adjusts_years: false,
+    substitutes_zero_dates: false,
 };
 
 /// A type, its code and metadata, a value in the binlog, and the same value in a query's result.
@@ -31,7 +32,11 @@ const SAMPLES: &[(&str, &[u8], &[u8], &str)] = &[
 ];
 
 fn row_type(ty: &str) -> RowType {
-    RowType::new(&name(), &table_after(&format!("CREATE TABLE t (a {ty})")), &MODES, &|_| true).unwrap()
+    row_type_in(ty, &MODES, &[])
+}
+
+fn row_type_in(ty: &str, modes: &Modes, key_columns: &[usize]) -> RowType {
+    RowType::new(&name(), &table_after(&format!("CREATE TABLE t (a {ty})")), modes, &|_| true, key_columns).unwrap()
 }
 
 /// The event for one nullable column with this code and metadata.
@@ -42,7 +47,7 @@ fn table_map(logged: &[u8]) -> Vec<u8> {
 #[test]
 fn the_binlog_and_a_snapshot_give_the_same_value() {
     for &(ty, logged, stored, selected) in SAMPLES {
-        let row = row_type(ty);
+        let row = row_type_in(ty, &Modes { substitutes_zero_dates: true, ..MODES }, &[]);
         let image = [&[0], stored].concat();
         let mut rest = &image[..];
         let streamed = row.binlog_row(&row.bind(&table_map(logged)).unwrap(), &mut rest).unwrap();
@@ -97,6 +102,9 @@ fn a_value_that_its_field_cannot_hold_is_a_data_error() {
     for (ty, selected, remedy) in [
         ("BIGINT UNSIGNED", "9223372036854775808", "bigint.unsigned.handling.mode"),
         ("DATE", "2023-02-31", "column.exclude.list"),
+        ("DATE", "0000-00-00", "zero.date.handling.mode"),
+        ("DATETIME NOT NULL", "2024-00-10 01:02:03", "zero.date.handling.mode"),
+        ("TIMESTAMP", "0000-00-00 00:00:00", "zero.date.handling.mode"),
         ("ENUM('?')", "😀", "column.exclude.list"),
     ] {
         let error = row_type(ty).snapshot_row(vec![selected.into()]).unwrap_err();
@@ -105,11 +113,28 @@ fn a_value_that_its_field_cannot_hold_is_a_data_error() {
 }
 
 #[test]
+fn only_a_key_that_loses_something_is_a_data_error() {
+    let modes = Modes { decimal: DecimalMode::Double, time: TimeMode::Connect, ..MODES };
+    let samples: [(&str, &[u8], &[u8]); 4] = [
+        ("DATETIME(6)", b"2020-01-01 00:00:00.001000", b"2020-01-01 00:00:00.000001"),
+        ("TIME(6)", b"00:00:01.000000", b"00:00:01.000100"),
+        ("DECIMAL(30)", b"10000000000000000000000000", b"10000000000000000000000001"),
+        ("CHAR(1) CHARSET cp932", b"\x81\xe0", b"\x87\x90"),
+    ];
+    for (ty, exact, rounded) in samples {
+        let key = row_type_in(ty, &modes, &[0]);
+        assert!(key.snapshot_row(vec![exact.into()]).is_ok(), "{ty}");
+        assert_eq!(key.snapshot_row(vec![rounded.into()]).unwrap_err().kind, ErrorKind::Data, "{ty}");
+        assert!(row_type_in(ty, &modes, &[]).snapshot_row(vec![rounded.into()]).is_ok(), "{ty}");
+    }
+}
+
+#[test]
 fn a_column_that_cannot_be_read_is_an_error_unless_it_is_excluded() {
     for ty in ["ENUM('?', '?')", "TEXT CHARSET big5"] {
         let table = table_after(&format!("CREATE TABLE t (a {ty})"));
         for is_used in [false, true] {
-            assert_eq!(RowType::new(&name(), &table, &MODES, &|_| is_used).is_err(), is_used, "{ty}");
+            assert_eq!(RowType::new(&name(), &table, &MODES, &|_| is_used, &[]).is_err(), is_used, "{ty}");
         }
     }
 }
