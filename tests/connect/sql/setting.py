@@ -46,7 +46,8 @@ class Setting:
                  f"at {time} NOT NULL DEFAULT CURRENT_TIMESTAMP(6))")
 
     def source(self, name, keys):
-        self.worker.put(name, {"connector.class": SOURCE, "poll.interval.ms": 200} | self.login | keys)
+        usual = {"connector.class": SOURCE, "poll.interval.ms": 200, "timestamp.granularity": "connect_logical"}
+        self.worker.put(name, usual | self.login | keys)
 
     def sink(self, name, keys):
         self.worker.put(name, {"connector.class": SINK, "topics": name} | self.login | keys)

@@ -1,7 +1,7 @@
 //! Rows as structs.
 //!
-//! A value that its field's type cannot hold becomes null, with a warning: an infinite or zero date, a decimal NaN, or a
-//! time beyond a day. A type that Connect lacks is a string in the server's notation.
+//! A value that its field's type cannot hold is an error of its row: an infinite or zero date, a decimal NaN, a time
+//! beyond a day, or a fraction of a millisecond. A type that Connect lacks is a string in the server's notation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,16 +9,17 @@ use std::sync::Arc;
 use highwater_calendar::sql::{self, DAY_US};
 use highwater_calendar_zoned::{instant_us, wall_clock_us};
 use highwater_connect_api::model::{Decimal, Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Data, Error, Result, WarningKind, Warnings};
+use highwater_connect_api::{Data, Error, Result};
 
 use super::settings::{Granularity, NumericMapping, Settings};
 use crate::database::{Class, Column, Row};
 use crate::dialect::{Dialect, excerpt};
 
+const CAST_REMEDY: &str = "Correct the row, or cast the column to text in a view or a query.";
+
 /// The columns of a table, and the schema of its records.
 pub struct Decoder {
     pub columns: Vec<Column>,
-    name: String,
     kinds: Vec<Kind>,
     schema: Arc<Schema>,
 }
@@ -40,35 +41,23 @@ impl Decoder {
         let mut builder = SchemaBuilder::default();
         let id = builder.declare(name);
         builder.define(id, columns.iter().zip(&kinds).map(field).collect());
-        Ok(Self { columns, name: name.to_owned(), kinds, schema: Arc::new(builder.finish(Kind::Struct(id))) })
+        Ok(Self { columns, kinds, schema: Arc::new(builder.finish(Kind::Struct(id))) })
     }
 
-    /// The value of a row, and its size in the server's format.
-    pub fn decode(&self, row: &Row, settings: &Settings, warnings: &Warnings) -> Result<(Data, usize)> {
+    /// The value of a row.
+    pub fn decode(&self, row: &Row, settings: &Settings) -> Result<Data> {
         let mut values = Vec::with_capacity(self.columns.len());
-        let mut size = 0;
         for (index, (column, kind)) in self.columns.iter().zip(&self.kinds).enumerate() {
-            let bytes = row.bytes(index);
-            size += size_of::<Value>() + bytes.map_or(0, <[u8]>::len);
-
-            let value = bytes.map_or(Some(Value::Null), |bytes| value_of(bytes, &column.class, kind, settings));
-            if bytes.is_some() && value == Some(Value::Null) {
-                let subject = format!("{}.{}", self.name, column.name);
-                let message = format!(
-                    "a value of {subject} does not fit its field and is sent as null. Cast the column to text in a \
-                     view or a query, read the rows again, and acknowledge this warning."
-                );
-                warnings.raise_lasting(WarningKind::OmittedColumn, &subject, message);
-            }
-
-            let value = value.ok_or_else(|| {
-                let text = String::from_utf8_lossy(bytes.unwrap_or_default());
-                Error::failed(format_args!("cannot read {:?} in the column {}", excerpt(&text), column.name))
-                    .with_remedy("Cast the column to text in a view or a query.")
-            })?;
-            values.push(value);
+            let value =
+                row.bytes(index).map_or(Ok(Value::Null), |bytes| field_of(bytes, &column.class, kind, settings));
+            values.push(value.map_err(|error| error.about(format_args!("the column {}", column.name)))?);
         }
-        Ok((Data::new(&self.schema, Value::Struct(values)), size))
+        Ok(Data::new(&self.schema, Value::Struct(values)))
+    }
+
+    /// The memory that a row's value takes, roughly.
+    pub fn size(&self, row: &Row) -> usize {
+        (0..self.columns.len()).map(|index| size_of::<Value>() + row.bytes(index).map_or(0, <[u8]>::len)).sum()
     }
 }
 
@@ -114,7 +103,34 @@ fn decimal_kind(declared: Option<(u32, i32)>, mapping: NumericMapping) -> Kind {
     }
 }
 
-/// `None` if the text is not of the column's type.
+fn field_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Result<Value> {
+    let value = value_of(bytes, class, kind, settings).ok_or_else(|| {
+        let text = String::from_utf8_lossy(bytes);
+        Error::data(format_args!("its field cannot hold {:?}", excerpt(&text))).with_remedy(CAST_REMEDY)
+    })?;
+
+    let remedy = match value {
+        Value::Timestamp(_) => {
+            "Set timestamp.granularity=micros_iso_datetime_string to keep them, or connect_logical to drop them."
+        }
+        Value::Time(_) => {
+            "Cast the column to text in a view or a query, or set timestamp.granularity=connect_logical to drop them."
+        }
+        _ => return Ok(value),
+    };
+    if has_microseconds(bytes) && !settings.drops_microseconds {
+        return Err(Error::data("a value has microseconds, and its field only milliseconds").with_remedy(remedy));
+    }
+    Ok(value)
+}
+
+/// Whether the text of a time or a timestamp has a fraction of a millisecond.
+fn has_microseconds(text: &[u8]) -> bool {
+    let fraction = text.iter().skip_while(|byte| **byte != b'.').skip(1).take_while(|byte| byte.is_ascii_digit());
+    fraction.skip(3).any(|digit| *digit != b'0')
+}
+
+/// `None` if the field's type has no such value.
 fn value_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Option<Value> {
     if *kind == Kind::Bytes {
         let bytes = if settings.dialect == Dialect::MySql {
@@ -127,23 +143,22 @@ fn value_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Op
 
     let text = std::str::from_utf8(bytes).ok()?;
     if let Class::Timestamp { is_zoned, .. } = class {
-        return Some(timestamp(text, *is_zoned, settings).unwrap_or(Value::Null));
+        return timestamp(text, *is_zoned, settings);
     }
     Some(match kind {
         Kind::String => Value::String(text.to_owned()),
         Kind::Boolean => Value::Boolean(text == "t"),
         Kind::Float32 => Value::Float32(text.parse().ok()?),
         Kind::Float64 => Value::Float64(text.parse().ok()?),
-        _ if text == "NaN" => Value::Null,
         Kind::Int8 => Value::Int8(text.parse().ok()?),
         Kind::Int16 => Value::Int16(text.parse().ok()?),
         Kind::Int32 => Value::Int32(text.parse().ok()?),
         Kind::Int64 => Value::Int64(text.parse().ok()?),
         Kind::Decimal { scale, .. } => Value::Decimal(text.parse::<Decimal>().ok()?.fit(None, *scale).ok()?),
-        Kind::Date => sql::parse_date(text).and_then(|days| days.try_into().ok()).map_or(Value::Null, Value::Date),
+        Kind::Date => Value::Date(sql::parse_date(text)?.try_into().ok()?),
         Kind::Time => match sql::parse_time(text)? {
             micros @ 0..=DAY_US => Value::Time((micros / 1000) as i32),
-            _ => Value::Null,
+            _ => return None,
         },
         _ => return None,
     })
@@ -166,7 +181,7 @@ fn timestamp(text: &str, is_zoned: bool, settings: &Settings) -> Option<Value> {
 
 #[cfg(test)]
 mod tests {
-    use highwater_connect_api::Access;
+    use highwater_connect_api::{Access, ErrorKind};
 
     use super::super::settings::KEYS;
     use super::*;
@@ -181,7 +196,6 @@ mod tests {
         let text = |text: &str| Value::String(text.to_owned());
         for (pair, class, input, expected) in [
             (("numeric.mapping", "none"), numeric(4, 0), "12", decimal("12")),
-            (("numeric.mapping", "none"), numeric(4, 0), "NaN", Value::Null),
             (("numeric.mapping", "none"), Class::Decimal(None), "1.50", text("1.50")),
             (("numeric.precision.mapping", "true"), numeric(4, 0), "12", Value::Int16(12)),
             (("numeric.mapping", "precision_only"), numeric(4, 1), "1.5", decimal("1.5")),
@@ -190,13 +204,37 @@ mod tests {
             (("numeric.mapping", "best_fit"), numeric(2, -3), "99000", Value::Int32(99_000)),
             (("numeric.mapping", "best_fit_eager_double"), numeric(19, 1), "1.5", Value::Float64(1.5)),
             (("db.timezone", "Asia/Tokyo"), at.clone(), time, Value::Timestamp(1000)),
-            (("db.timezone", "UTC"), at.clone(), "infinity", Value::Null),
             (("timestamp.granularity", "nanos_long"), at.clone(), time, Value::Int64(32_401_000_002_000)),
             (("timestamp.granularity", "nanos_iso_datetime_string"), at, time, text("1970-01-01T09:00:01.000002000")),
         ] {
             let settings = Settings::new(&config(KEYS, &[("mode", "bulk"), pair]), &Access::OPERATOR).unwrap();
             let value = value_of(input.as_bytes(), &class, &kind_of(&class, &settings), &settings);
             assert_eq!(value, Some(expected), "{pair:?} {class:?}");
+        }
+    }
+
+    #[test]
+    fn a_value_that_would_change_is_a_data_error() {
+        let at = Class::Timestamp { digits: 6, is_zoned: true };
+        let unset = ("db.timezone", "UTC");
+        let granularity = |name| ("timestamp.granularity", name);
+        for (pair, class, input, is_error) in [
+            (unset, Class::Decimal(Some((4, 0))), "NaN", true),
+            (unset, Class::Date, "0000-00-00", true),
+            (unset, Class::Date, "infinity", true),
+            (unset, Class::Time(0), "25:00:00", true),
+            (unset, Class::Time(6), "01:00:00.000001", true),
+            (unset, Class::Time(6), "01:00:00.001000", false),
+            (unset, at.clone(), "-infinity", true),
+            (unset, at.clone(), "2024-01-01 00:00:00.0011+00", true),
+            (unset, at.clone(), "2024-01-01 00:00:00.1+00", false),
+            (granularity("connect_logical"), at.clone(), "2024-01-01 00:00:00.0011+00", false),
+            (granularity("nanos_long"), at, "9999-01-01 00:00:00+00", true),
+            (granularity("micros_long"), Class::Time(6), "01:00:00.000001", true),
+        ] {
+            let settings = Settings::new(&config(KEYS, &[("mode", "bulk"), pair]), &Access::OPERATOR).unwrap();
+            let outcome = field_of(input.as_bytes(), &class, &kind_of(&class, &settings), &settings);
+            assert_eq!(outcome.err().map(|error| error.kind), is_error.then_some(ErrorKind::Data), "{pair:?} {input}");
         }
     }
 }

@@ -220,7 +220,7 @@ impl Input {
         let resumed_place = self.position.place.clone();
         let rows_to_skip = self.position.rows_read.unwrap_or(0);
 
-        let mut records = Vec::new();
+        let mut batch = SourceBatch::default();
         let mut bytes = 0;
         let mut last_place = resumed_place.clone();
         let mut rows_at_place = 0;
@@ -228,27 +228,30 @@ impl Input {
             let place = order.place(&row, decoder.columns.len())?;
             // A counter that is not unique has no order among its rows, so they stay together if they can.
             let is_boundary = place != last_place || settings.is_bulk();
-            let is_full = records.len() >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX;
-            if is_full || (is_boundary && records.len() >= settings.batch_rows) {
+            let batch_rows = batch.records.len() + batch.unreadable.len();
+            let is_full = batch_rows >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX;
+            if is_full || (is_boundary && batch_rows >= settings.batch_rows) {
                 let rows_read = (!is_boundary).then_some(rows_at_place);
                 self.position = Position { place: last_place.clone(), rows_read };
-                let batch = self.batch(std::mem::take(&mut records), settings);
-                send(batches, SourceBatch { has_more: true, ..batch }).await;
+                let offsets = self.offsets(settings);
+                send(batches, SourceBatch { offsets, has_more: true, ..std::mem::take(&mut batch) }).await;
                 bytes = 0;
             }
 
             last_place = place;
             rows_at_place = if is_boundary { 1 } else { rows_at_place + 1 };
             if rows_at_place > rows_to_skip || last_place != resumed_place {
-                let (value, size) = decoder.decode(&row, settings, warnings)?;
-                records.push(Record::new(Arc::clone(&self.topic), Data::NULL, value));
-                bytes += size;
+                bytes += decoder.size(&row);
+                match decoder.decode(&row, settings) {
+                    Ok(value) => batch.records.push(Record::new(Arc::clone(&self.topic), Data::NULL, value)),
+                    Err(error) => batch.unreadable.push(self.locate(error, settings)),
+                }
             }
         }
 
-        if !records.is_empty() {
+        if !batch.records.is_empty() || !batch.unreadable.is_empty() {
             self.position = Position { place: final_place(last_place, settings), rows_read: None };
-            send(batches, self.batch(records, settings)).await;
+            send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
         }
         Ok(())
     }
@@ -268,9 +271,8 @@ impl Input {
         }
     }
 
-    fn batch(&self, records: Vec<Record>, settings: &Settings) -> SourceBatch {
-        let offsets = if settings.is_bulk() { Vec::new() } else { vec![self.offset()] };
-        SourceBatch { records, offsets, ..SourceBatch::default() }
+    fn offsets(&self, settings: &Settings) -> Vec<SourceOffset> {
+        if settings.is_bulk() { Vec::new() } else { vec![self.offset()] }
     }
 
     fn offset(&self) -> SourceOffset {

@@ -102,7 +102,8 @@ pub const KEYS: &[Key] = &[
             "nanos_string",
             "nanos_iso_datetime_string",
         ]),
-        "How timestamps are represented. `connect_logical` has milliseconds.",
+        "How timestamps are represented. `connect_logical` has milliseconds: if the key is not set, a finer value is \
+         an error.",
     )
     .default("connect_logical"),
     keys::TIME_ZONE,
@@ -137,6 +138,8 @@ pub struct Settings {
     pub initial_counter: Option<i64>,
     pub numeric_mapping: NumericMapping,
     pub granularity: Granularity,
+    /// Whether the user has asked for milliseconds.
+    pub drops_microseconds: bool,
     pub zone: TimeZone,
 }
 
@@ -180,6 +183,7 @@ impl Settings {
     pub fn new(config: &Config, access: &Access) -> Result<Self, Problem> {
         let Url { dialect, database, .. } = Url::of(config, access)?;
         let mode = config.string("mode");
+        let granularity = granularity(config.string("timestamp.granularity"));
         let settings = Self {
             dialect,
             database,
@@ -207,7 +211,8 @@ impl Settings {
             initial_timestamp_ms: config.optional_integer("timestamp.initial"),
             initial_counter: config.optional_integer("incrementing.initial"),
             numeric_mapping: numeric_mapping(config),
-            granularity: granularity(config.string("timestamp.granularity")),
+            granularity,
+            drops_microseconds: granularity == Granularity::Logical && config.is_set("timestamp.granularity"),
             zone: keys::time_zone(config)?,
         };
 
