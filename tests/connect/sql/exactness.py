@@ -1,5 +1,9 @@
-"""The source sends each row as it is, or stops."""
+"""The source sends each row, and sends it as it is, or else waits or stops."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from harness import wait_for
 from setting import SOURCE, Setting
 
 
@@ -35,4 +39,69 @@ def microseconds_are_dropped_only_on_request(it: Setting) -> None:
     assert [row["at"] for row in it.read_until("moments", "last")] == [1001, 2002]
 
 
-CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request]
+def expect_late_row(it: Setting, table: str) -> None:
+    it.sql(f"INSERT INTO {table} (note) VALUES ('last')")
+    notes = [row["note"] for row in it.read_until(table, "last")]
+    assert notes == ["first", "late", "prompt", "last"], notes
+
+
+def wait_until_held_back(it: Setting, table: str) -> None:
+    """Without a wait, the source reads the prompt row instead."""
+    def has_decided() -> bool:
+        lag_ms = it.worker.status(table)["tasks"][0].get("lag", {}).get("ms") or 0
+        return lag_ms > 3000 or len(it.read(table)) > 1
+    wait_for("lag in the status", has_decided)
+
+
+def a_statement_that_has_not_written_yet_is_awaited(it: Setting) -> None:
+    """MariaDB lists no transaction for it, although it has read the clock."""
+    if it.is_postgres:
+        return
+    it.create_events("slow")
+    it.sql("INSERT INTO slow (note) VALUES ('first')")
+    it.source("slow", {"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "slow"})
+    it.read_until("slow", "first")
+
+    with ThreadPoolExecutor() as pool, it.session() as holder:
+        holder.query("DO GET_LOCK('slow', 0)")
+        late = pool.submit(it.sql, "INSERT INTO slow (note) VALUES (IF(GET_LOCK('slow', 120), 'late', NULL))")
+        wait_for("the statement", lambda: "User lock" in str(it.sql("SHOW PROCESSLIST")))
+        it.sql("INSERT INTO slow (note) VALUES ('prompt')")
+        wait_until_held_back(it, "slow")
+    late.result()
+    expect_late_row(it, "slow")
+
+
+def an_outdated_list_of_transactions_is_not_trusted(it: Setting) -> None:
+    """InnoDB does not refresh the list while it is read more than ten times a second."""
+    def monitor() -> None:
+        with it.session() as session:
+            while not is_over.wait(0.01):
+                session.query("SELECT count(*) FROM information_schema.innodb_trx")
+                has_begun.set()
+
+    if it.is_postgres:
+        return
+    it.create_events("watched")
+    it.sql("INSERT INTO watched (note) VALUES ('first')")
+    it.source("watched", {"mode": "incrementing", "table.whitelist": "watched"})
+    it.read_until("watched", "first")
+
+    has_begun = threading.Event()
+    is_over = threading.Event()
+    with ThreadPoolExecutor() as pool, it.session() as slow:
+        monitoring = pool.submit(monitor)
+        try:
+            wait_for("the monitor", has_begun.is_set)
+            slow.query("INSERT INTO watched (note) VALUES ('late')")
+            it.sql("INSERT INTO watched (note) VALUES ('prompt')")
+            wait_until_held_back(it, "watched")
+            slow.commit()
+        finally:
+            is_over.set()
+    monitoring.result()
+    expect_late_row(it, "watched")
+
+
+CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
+          a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted]

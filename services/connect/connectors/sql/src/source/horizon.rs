@@ -4,12 +4,14 @@
 //! highest counters, and then the open transactions. Once these have ended, every row up to what it noted is visible.
 //! Where PostgreSQL tells when they began, timestamps before the oldest are safe at once.
 //!
-//! PostgreSQL shows every transaction in `pg_locks`, to any user. MySQL shows one only after it has reached InnoDB, and
-//! only to a user with the PROCESS privilege. A standby knows a transaction of its primary only from the WAL, and so not
-//! before its first write.
+//! PostgreSQL shows every transaction in `pg_locks`, to any user. In MySQL the running statements have to end first,
+//! since their transactions may not be listed yet. A standby knows a transaction of its primary only from the WAL, and so
+//! not before its first write.
+
+mod mysql;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use highwater_calendar::sql::{self, SECOND_US};
 use highwater_connect_api::{Error, ErrorKind, Result};
@@ -20,10 +22,10 @@ use crate::dialect::Dialect;
 
 /// A transaction reads the clock a moment before others can see it.
 const MARGIN_US: i64 = SECOND_US;
-/// InnoDB refreshes its list of transactions only after nobody has read it for 100 ms.
-const INNODB_CACHE_LIFETIME: Duration = Duration::from_millis(150);
 /// The query's name for prepared transactions starts with this.
 const PREPARED: &str = "prepared transaction ";
+/// Stands for the open transactions while MySQL has only an outdated list of them.
+const STALE_LIST: &str = "another client's constant reading of information_schema.innodb_trx";
 
 /// The end of what one poll reads from a table.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,10 +43,18 @@ pub struct Horizon {
     /// The transaction whose start is `time`, and its age.
     pub oldest: Option<(String, Duration)>,
     pending: BTreeSet<String>,
-    /// Whether the prepared transactions are included that those of the first list have turned into.
-    has_prepared: bool,
-    /// On a standby: the transactions below this id have to end.
-    primary_xid_end: Option<i64>,
+    stage: Stage,
+}
+
+/// What the pending names stand for. Each may turn into one of the next stage, instead of ending.
+#[derive(Clone, Copy)]
+enum Stage {
+    /// The statements that MySQL was running at this time.
+    Statements(Instant),
+    Transactions,
+    Prepared,
+    /// On a standby: the transactions below this id.
+    Primary(Option<i64>),
 }
 
 /// The server's clock, in microseconds since the epoch.
@@ -56,8 +66,11 @@ pub async fn now(connection: &mut Connection) -> Result<i64> {
 
 /// Whether the user may list open transactions.
 pub async fn is_visible(connection: &mut Connection) -> Result<bool> {
-    match open_transactions(connection, false).await {
-        Err(error) if error.kind == ErrorKind::Config && connection.dialect() == Dialect::MySql => Ok(false),
+    if connection.dialect() == Dialect::Postgres {
+        return Ok(true);
+    }
+    match mysql::transactions(connection).await {
+        Err(error) if error.kind == ErrorKind::Config => Ok(false),
         other => other.map(|_| true),
     }
 }
@@ -70,15 +83,16 @@ pub async fn is_standby(connection: &mut Connection) -> Result<bool> {
 impl Horizon {
     /// Notes the clock, and then the open transactions.
     pub async fn new(connection: &mut Connection, settings: &Settings) -> Result<Self> {
-        let mut horizon = Self {
-            time: now(connection).await?,
-            oldest: None,
-            pending: BTreeSet::new(),
-            has_prepared: true,
-            primary_xid_end: None,
-        };
+        let mut horizon =
+            Self { time: now(connection).await?, oldest: None, pending: BTreeSet::new(), stage: Stage::Transactions };
 
         if !settings.awaits_transactions {
+            return Ok(horizon);
+        }
+        if connection.dialect() == Dialect::MySql {
+            horizon.pending = mysql::writing_statements(connection).await?;
+            horizon.stage = Stage::Statements(Instant::now());
+            horizon.maybe_list_transactions(connection).await?;
             return Ok(horizon);
         }
         if is_standby(connection).await? {
@@ -86,7 +100,7 @@ impl Horizon {
         }
 
         // If every start is known, timestamps before the oldest are safe. Otherwise all transactions have to end.
-        let open = open_transactions(connection, !settings.uses_timestamp).await?;
+        let open = postgres_transactions(connection, !settings.uses_timestamp).await?;
         match open.iter().map(|(_, start)| *start).collect::<Option<Vec<_>>>() {
             Some(starts) if settings.uses_timestamp => {
                 if let Some((start, (name, _))) = starts.into_iter().zip(open).min() {
@@ -97,7 +111,6 @@ impl Horizon {
             }
             _ => horizon.pending = open.into_iter().map(|(name, _)| name).collect(),
         }
-        horizon.has_prepared = horizon.pending.is_empty();
         Ok(horizon)
     }
 
@@ -111,7 +124,7 @@ impl Horizon {
         if let Some(replayed) = row.text(1).and_then(sql::parse_timestamp) {
             self.time = self.time.min(replayed);
         }
-        self.primary_xid_end = row.integer(0);
+        self.stage = Stage::Primary(row.integer(0));
         self.refresh(connection).await?;
         Ok(self)
     }
@@ -123,18 +136,39 @@ impl Horizon {
 
     /// Forgets the transactions that have ended.
     pub async fn refresh(&mut self, connection: &mut Connection) -> Result<()> {
-        if let Some(end) = self.primary_xid_end {
-            let rows = connection.query("SELECT txid_snapshot_xmin(txid_current_snapshot())").await?;
-            let oldest = rows.iter().filter_map(|row| row.integer(0)).filter(|oldest| *oldest < end);
-            self.pending = oldest.map(|oldest| format!("transaction {oldest} of the primary")).collect();
+        match self.stage {
+            Stage::Statements(listed) => {
+                let running = mysql::older_statements(connection, listed.elapsed()).await?;
+                self.pending.retain(|name| running.contains(name));
+                self.maybe_list_transactions(connection).await?;
+            }
+            Stage::Transactions | Stage::Prepared => {
+                let Some(open) = transactions(connection).await? else { return Ok(()) };
+                self.pending.retain(|name| open.contains(name));
+                if self.pending.is_empty() && matches!(self.stage, Stage::Transactions) {
+                    self.stage = Stage::Prepared;
+                    self.pending = open.into_iter().filter(|name| name.starts_with(PREPARED)).collect();
+                }
+            }
+            Stage::Primary(end) => {
+                let rows = connection.query("SELECT txid_snapshot_xmin(txid_current_snapshot())").await?;
+                let oldest = rows.iter().filter_map(|row| row.integer(0)).filter(|oldest| Some(*oldest) < end);
+                self.pending = oldest.map(|oldest| format!("transaction {oldest} of the primary")).collect();
+            }
+        }
+        Ok(())
+    }
+
+    /// Goes on to MySQL's transactions once its statements have ended.
+    async fn maybe_list_transactions(&mut self, connection: &mut Connection) -> Result<()> {
+        if !self.pending.is_empty() {
             return Ok(());
         }
-
-        let open: BTreeSet<_> = open_transactions(connection, false).await?.into_iter().map(|(name, _)| name).collect();
-        self.pending.retain(|name| open.contains(name));
-        if self.pending.is_empty() && !self.has_prepared {
-            self.has_prepared = true;
-            self.pending = open.into_iter().filter(|name| name.starts_with(PREPARED)).collect();
+        if let Some(open) = mysql::transactions(connection).await? {
+            self.stage = Stage::Transactions;
+            self.pending = open;
+        } else {
+            self.pending.insert(STALE_LIST.to_owned());
         }
         Ok(())
     }
@@ -146,29 +180,26 @@ impl Horizon {
     }
 }
 
+/// The names of the open transactions, unless the server has only an outdated list.
+async fn transactions(connection: &mut Connection) -> Result<Option<BTreeSet<String>>> {
+    if connection.dialect() == Dialect::MySql {
+        return mysql::transactions(connection).await;
+    }
+    Ok(Some(postgres_transactions(connection, false).await?.into_iter().map(|(name, _)| name).collect()))
+}
+
 /// The name of each open transaction, and its start if that is known. One that has not written yet has drawn no
 /// counter, but it may have read the clock.
-async fn open_transactions(connection: &mut Connection, only_writers: bool) -> Result<Vec<(String, Option<i64>)>> {
-    let query = match connection.dialect() {
-        Dialect::Postgres => {
-            // Drawing from a sequence takes this lock too.
-            let lock = if only_writers { "mode = 'RowExclusiveLock'" } else { "locktype = 'virtualxid' AND granted" };
-            format!(
-                "SELECT DISTINCT 'transaction ' || virtualtransaction || ' of process ' || pid, xact_start \
-                 FROM pg_locks LEFT JOIN pg_stat_activity a USING (pid) WHERE {lock} AND pid IS NOT NULL \
-                 AND (a.pid IS NULL OR datname = current_database() AND usesysid IS NOT NULL \
-                 AND application_name <> '{READER_NAME}' AND backend_type IS DISTINCT FROM 'walsender') \
-                 UNION ALL SELECT '{PREPARED}' || gid, NULL FROM pg_prepared_xacts WHERE database = current_database()"
-            )
-        }
-        Dialect::MySql => {
-            tokio::time::sleep(INNODB_CACHE_LIFETIME).await;
-            // The identifier changes at the first write, so the start stands in for it.
-            "SELECT CONCAT('the transaction of connection ', trx_mysql_thread_id, ' since ', trx_started), NULL \
-             FROM information_schema.innodb_trx WHERE trx_is_read_only = 0"
-                .to_owned()
-        }
-    };
+async fn postgres_transactions(connection: &mut Connection, only_writers: bool) -> Result<Vec<(String, Option<i64>)>> {
+    // Drawing from a sequence takes this lock too.
+    let lock = if only_writers { "mode = 'RowExclusiveLock'" } else { "locktype = 'virtualxid' AND granted" };
+    let query = format!(
+        "SELECT DISTINCT 'transaction ' || virtualtransaction || ' of process ' || pid, xact_start \
+         FROM pg_locks LEFT JOIN pg_stat_activity a USING (pid) WHERE {lock} AND pid IS NOT NULL \
+         AND (a.pid IS NULL OR datname = current_database() AND usesysid IS NOT NULL \
+         AND application_name <> '{READER_NAME}' AND backend_type IS DISTINCT FROM 'walsender') \
+         UNION ALL SELECT '{PREPARED}' || gid, NULL FROM pg_prepared_xacts WHERE database = current_database()"
+    );
 
     let rows = connection.query(&query).await?;
     let transactions = rows.iter().map(|row| {
