@@ -108,6 +108,29 @@ class Capture:
                 rows[after["id"]] = after["n"]
         assert {id: n for id, n in rows.items() if n is not None} == dict(self.sql(f"SELECT id, n FROM {table}"))
 
+    def copy(self, table: str) -> list[tuple]:
+        """The rows of a copy that stores a table's topic by key, and applies the notice of its last repair."""
+        topic = f"{self.name}.{self.name}.{table}"
+        notices = [json.loads(message.value()) for message in consume(self.bootstrap, "__connect-repairs")
+                   if message.key() == topic.encode()]
+        begin = sum(notices[-1]["begins"]) if notices else 0
+        rows = {message.key(): json.loads(message.value())["after"] for message in consume(self.bootstrap, topic)
+                if message.value() and message.offset() >= begin}
+        return sorted((tuple(row.values()) for row in rows.values() if row), key=repr)
+
+    def expect_equal(self, *tables: str, columns: str = "*") -> None:
+        """Waits until the repairs have ended, and have left the copies equal to their tables."""
+        self.catch_up()
+        for table in tables:
+            rows = sorted(self.sql(f"SELECT {columns} FROM {table}"), key=repr)
+            self.wait(f"{rows[:20]} in {table}", lambda table=table, rows=rows: self.copy(table) == rows)
+        self.wait("end of the repairs", lambda: "snapshot_needed" not in self.status())
+        assert "lost_input" not in self.status(), self.status()
+
+    def repairs(self, table: str) -> list[dict]:
+        """The events that repairs and incremental snapshots have sent."""
+        return [event for event in self.events(table) if event["source"]["snapshot"] == "incremental"]
+
     def wait_for_cursor(self, table: str) -> None:
         self.wait(f"cursor in {table}", lambda: f'"{table}"' in self.offset().get("snapshot_progress", ""))
 

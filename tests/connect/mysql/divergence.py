@@ -191,22 +191,6 @@ def a_warning_of_extra_rows_lasts_until_it_is_acknowledged(it):
     expect_gaps(it, "items")
 
 
-def a_cascade_is_captured_or_named(it):
-    it.sql("CREATE TABLE parents (id int PRIMARY KEY) SELECT 0 AS id",
-           "ALTER TABLE items ADD CONSTRAINT parent FOREIGN KEY (n) REFERENCES parents (id) ON DELETE CASCADE")
-    it.fill("items", [1])
-    it.start()
-    it.catch_up()
-    if it.sql("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'"):
-        it.sql("DELETE FROM parents")
-        it.expect("r1 d1")
-    else:
-        it.expect_status(f"foreign keys change in {it.name}.items.")
-        it.sql("ALTER TABLE items DROP FOREIGN KEY parent")
-        it.expect_status(f"{it.name}.items --replace")
-    it.wait("no warning", lambda: "foreign keys" not in it.status())
-
-
 CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
           a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
@@ -214,5 +198,4 @@ CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
           an_excluded_column_stays_hidden_in_copies_and_renamed_tables,
           a_warning_of_extra_rows_lasts_until_it_is_acknowledged,
-          a_key_that_could_merge_rows_is_an_error,
-          a_cascade_is_captured_or_named]
+          a_key_that_could_merge_rows_is_an_error]

@@ -5,6 +5,7 @@ import time
 import traceback
 from contextlib import ExitStack
 
+import cascades
 import divergence
 import interruption
 import keys
@@ -18,7 +19,7 @@ from harness import Broker
 from servers import Worker
 
 CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS, *divergence.CHECKS, *interruption.CHECKS, *keys.CHECKS,
-          *maintenance.CHECKS]
+          *maintenance.CHECKS, *cascades.CHECKS]
 
 
 def has_passed(check, server, broker, worker):

@@ -1,75 +1,166 @@
-//! Warns of foreign keys whose actions change captured tables without an event in the binlog.
+//! Repairs the captured tables that foreign keys change without an event in the binlog.
 //!
-//! The keys come from `SHOW CREATE TABLE`, which needs no privilege beyond those that capture has.
+//! `InnoDB` performs `CASCADE` and `SET NULL` below the layer that logs rows. So the binlog has only the parent's change,
+//! and does not show whether any row referred to it.
+//!
+//! * A table is repaired after each logged change that can reach it, through any number of tables, captured or not.
+//! * What is unknown about a table is assumed to cascade.
+//!
+//! Deliberately absent: records for the cascaded changes themselves, which would need the rows of every child.
+
+mod graph;
+
+use std::collections::BTreeSet;
 
 use highwater_connect_api::{Result, WarningKind};
 
+pub use self::graph::Effect;
+use self::graph::{Columns, Damage, Graph};
+use crate::binlog::{Operation, Rows};
 use crate::connection::{DENIED, MISSING};
-use crate::definitions::show_text;
-use crate::online_migration::is_migration_leftover;
-use crate::schema::TableName;
+use crate::definitions;
+use crate::schema::{TableDefinition, TableName, Validity};
 use crate::shared::Shared;
+use crate::snapshot::{Overlay, Progress};
+use crate::types::changed_columns;
 
-const SUBJECT: &str = "cascading foreign keys";
-/// Bounds the delay of one batch.
-const CHECKS_MAX: usize = 64;
-const NAMES_MAX: usize = 8;
+/// Starts the subjects of the warnings about parents that the user cannot see.
+const HIDDEN_PARENT: &str = "hidden parent: ";
 
-/// Checks some of the tables that are new to the task or have changed, and updates the warning.
-pub async fn maybe_check(shared: &mut Shared) -> Result<()> {
-    if !shared.streams() {
-        shared.history.unchecked.clear();
+/// The foreign keys that lead to captured tables, as of the stream's position.
+#[derive(Default)]
+pub struct Cascades {
+    graph: Graph,
+    /// The version of the history from which the graph is built.
+    version: Option<u64>,
+}
+
+impl Cascades {
+    /// Follows the history. It is called only before a change that may cascade, so a run of DDL costs nothing.
+    pub async fn update(&mut self, shared: &mut Shared) -> Result<()> {
+        if self.version != Some(shared.history.version) {
+            let tables = Box::pin(find_ancestry(shared)).await?;
+            self.graph = Graph::new(shared.history.catalog(), &tables);
+            self.version = Some(shared.history.version);
+        }
+        Ok(())
     }
-    if shared.history.unchecked.is_empty() {
-        return Ok(());
+
+    /// Whether it matters which columns an update of a table changes.
+    pub fn watches_updates(&self, name: &TableName) -> bool {
+        self.graph.reacts_to_updates(name)
     }
 
-    // MySQL 9.6 logs the actions, unless this variable leaves them to the engine.
-    let is_logged = shared.server.variable("innodb_native_foreign_keys") == "OFF";
-    for _ in 0..CHECKS_MAX {
-        let Some(name) = shared.history.unchecked.pop_first() else { break };
-        let is_captured = shared.settings.captures(&name);
-        let is_cascading = is_captured && !is_logged && has_cascade(&name, shared).await?;
-        let has_ended = shared.history.set_cascading(&name, is_cascading) && !is_cascading;
+    /// Takes the updates or deletes of any table.
+    pub fn handle_rows(
+        &self,
+        name: &TableName,
+        table_map: &[u8],
+        rows: &Rows,
+        snapshot: Option<&Progress>,
+        shared: &mut Shared,
+    ) {
+        if !self.graph.is_parent(name) {
+            return;
+        }
 
-        // The copies stay wrong when the cause is gone.
-        if has_ended && is_captured && !is_migration_leftover(&name.table) {
-            shared.incremental.note_extra_rows(&name.to_string(), "it had a foreign key whose actions were not logged");
+        let definition = shared.history.catalog().table(name);
+        let effect = if rows.operation == Operation::Delete {
+            Effect::Delete
+        } else if definition.is_some_and(|table| table.is_versioned) {
+            // MariaDB logs a delete in such a table as an update.
+            Effect::Any
+        } else if self.watches_updates(name) {
+            let readable = definition.filter(|_| rows.is_complete);
+            let changed = readable.and_then(|table| changed_columns(table, table_map, &rows.images));
+            Effect::Update(changed.map_or(Columns::Unknown, Columns::Known))
+        } else {
+            return;
+        };
+        self.handle_effect(name, effect, snapshot, shared);
+    }
+
+    /// Repairs the captured tables that a change of `parent` can reach.
+    pub fn handle_effect(&self, parent: &TableName, effect: Effect, snapshot: Option<&Progress>, shared: &mut Shared) {
+        // A view without a lock may lack the transactions that were committing when it began.
+        let is_in_later_views = !shared.overlay.as_ref().is_some_and(Overlay::has_reached_uncertain);
+
+        for (child, damage) in self.graph.reach(parent, effect) {
+            let awaits_snapshot = is_in_later_views && snapshot.is_some_and(|progress| progress.awaits(child, shared));
+            if awaits_snapshot || !shared.settings.captures(child) {
+                continue;
+            }
+
+            let table = child.to_string();
+            let reason = format!("a change of {parent} can cascade into it without an event in the binlog");
+            match damage {
+                Damage::Deletes => shared.incremental.note_extra_rows(&table, &reason),
+                Damage::Updates => {
+                    shared.incremental.note_missing_rows(&table, &format!("Table {table} may differ, since {reason}."));
+                }
+            }
         }
     }
-    report(shared);
-    Ok(())
 }
 
-fn report(shared: &Shared) {
-    let warnings = &shared.context.warnings;
-    let tables = shared.history.cascading();
-    if tables.is_empty() {
-        return warnings.clear(WarningKind::Other, SUBJECT);
+/// The captured tables that foreign keys may change, and all tables from which a cascade can reach them.
+async fn find_ancestry(shared: &mut Shared) -> Result<BTreeSet<TableName>> {
+    let may_react = |table: &TableDefinition| lacks_keys(table) || !table.reacting_keys().is_empty();
+    let children = shared.history.catalog().existing().filter(|(_, table)| may_react(table));
+    let mut unvisited: Vec<_> =
+        children.map(|(name, _)| name).filter(|name| shared.settings.captures(name)).cloned().collect();
+
+    let mut tables = BTreeSet::new();
+    while let Some(name) = unvisited.pop() {
+        if !tables.insert(name.clone()) {
+            continue;
+        }
+
+        // A captured parent without a definition does not exist yet, as while a dump is restored.
+        let known = shared.history.catalog().last_known(&name).filter(|table| table.validity != Validity::Dropped);
+        if known.map_or_else(|| !shared.settings.captures(&name), lacks_keys) {
+            read_keys(&name, shared).await?;
+        }
+
+        let keys = shared.history.catalog().last_known(&name).map(TableDefinition::reacting_keys);
+        unvisited.extend(keys.unwrap_or_default().iter().map(|key| key.parent.clone()));
     }
 
-    let mut names: Vec<_> = tables.iter().take(NAMES_MAX).map(ToString::to_string).collect();
-    if tables.len() > NAMES_MAX {
-        names.push(format!("and {} more", tables.len() - NAMES_MAX));
-    }
-    let message = format!(
-        "The server does not log what CASCADE and SET NULL of foreign keys change in {}. Give the copies the same \
-         foreign keys, or let the application change these rows itself. To repair a copy, run `highwater connect \
-         snapshot SOURCE TABLE --replace`.",
-        names.join(", ")
-    );
-    warnings.raise(WarningKind::Other, SUBJECT, message);
+    let is_ancestor = |parent: &str| tables.iter().any(|name| name.to_string() == parent);
+    let still_holds = |subject: &str| subject.strip_prefix(HIDDEN_PARENT).is_none_or(is_ancestor);
+    shared.context.warnings.retain(WarningKind::UncapturedTable, still_holds);
+    Ok(tables)
 }
 
-async fn has_cascade(name: &TableName, shared: &mut Shared) -> Result<bool> {
-    let connection = &mut shared.connection;
-    let ddl = match show_text(connection, name).await {
-        Err(_) if connection.has_failed_with(MISSING) || connection.has_failed_with(DENIED) => return Ok(false),
-        ddl => ddl?,
+fn lacks_keys(table: &TableDefinition) -> bool {
+    table.foreign_keys.is_none() || table.validity == Validity::Outdated
+}
+
+/// Adds the keys that a table has now. `SHOW CREATE TABLE` needs no privilege beyond those that capture has.
+async fn read_keys(name: &TableName, shared: &mut Shared) -> Result<()> {
+    let shown = match definitions::show_text(&mut shared.connection, name).await {
+        Ok(ddl) => definitions::parse(&ddl, &shared.server, name),
+        Err(_) if shared.connection.has_failed_with(MISSING) => return Ok(()),
+        Err(error) if shared.connection.has_failed_with(DENIED) => Err(error),
+        Err(error) => return Err(error),
     };
 
-    let text = String::from_utf8_lossy(&ddl);
-    let constraints = text.lines().filter(|line| line.trim_start().starts_with("CONSTRAINT "));
-    let mut actions = constraints.filter_map(|line| line.rsplit(')').next());
-    Ok(actions.any(|actions| actions.contains("CASCADE") || actions.contains("SET NULL")))
+    let subject = format!("{HIDDEN_PARENT}{name}");
+    match shown {
+        Ok(shown) => {
+            shared.history.add_foreign_keys(name, shown.definition.reacting_keys());
+            shared.context.warnings.clear(WarningKind::UncapturedTable, &subject);
+        }
+        // It is a view, or else fails the task with its first row.
+        Err(_) if shared.settings.captures(name) => {}
+        Err(error) => {
+            let message = format_args!(
+                "Cascades through {name} into captured tables are missed, since its foreign keys cannot be read: {}. \
+                 Grant SELECT on the table, and restart the task.",
+                error.cause
+            );
+            shared.context.warnings.raise(WarningKind::UncapturedTable, &subject, message);
+        }
+    }
+    Ok(())
 }

@@ -10,6 +10,7 @@
 
 mod column;
 mod column_type;
+mod foreign_key;
 mod lexer;
 mod parser;
 mod table;
@@ -113,7 +114,7 @@ impl Parser<'_> {
                 let name = self.object_name()?;
                 Statement::CreateDatabase { name, charset: self.database_charset()?, replaces, if_absent }
             }
-            "TABLE" => Statement::CreateTable { name: self.table_name()?, if_absent, content: self.content() },
+            "TABLE" => Statement::CreateTable { name: self.target_name()?, if_absent, content: self.content() },
             "SEQUENCE" => {
                 let content = Parser::new(SEQUENCE_COLUMNS, self.session).content();
                 Statement::CreateTable { name: self.table_name()?, if_absent, content }
@@ -150,7 +151,7 @@ impl Parser<'_> {
         }
 
         let if_exists = self.take("IF EXISTS");
-        let name = self.table_name()?;
+        let name = self.target_name()?;
         self.skip_lock_timeout();
         let mut actions = self.alterations();
         if removes_duplicates {

@@ -1,7 +1,8 @@
 //! Finds DDL that was not logged, by comparing the known definitions with the server's.
 //!
 //! A table map reveals another type or size, but by default no other name or label. A difference counts only once the
-//! stream has reached the moment of the comparison without meeting DDL.
+//! stream has reached the moment of the comparison without meeting DDL. The comparison also gives foreign keys the names
+//! that the server has generated.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use tokio::time::Instant;
 use crate::connection::{DENIED, MISSING};
 use crate::definitions;
 use crate::offset::Position;
-use crate::schema::{Change, Column, TableDefinition, TableName, is_same_name};
+use crate::schema::{Change, Column, ForeignKey, TableDefinition, TableName, is_same_name};
 use crate::shared::Shared;
 
 /// The time between the starts of two passes over all tables.
@@ -49,22 +50,35 @@ impl Drift {
             return Ok(None);
         }
 
-        shared.history.define(&suspect.name, suspect.shown);
-        shared.ask_for_snapshot(&suspect.name, "was altered by DDL that the binlog lacks, so records may be wrong");
-        Ok(Some(Change::Defined(suspect.name)))
+        let Suspect { name, shown, .. } = suspect;
+        let Some(known) = shared.history.catalog().table(&name) else { return Ok(None) };
+        if !differs(known, &shown) && !has_further_cascade(known, &shown) {
+            let corrected = TableDefinition { foreign_keys: shown.foreign_keys, ..known.clone() };
+            shared.history.set_table(&name, corrected);
+            return Ok(None);
+        }
+
+        shared.history.define(&name, shown);
+        if shared.settings.captures(&name) {
+            shared.ask_for_snapshot(&name, "was altered by DDL that the binlog lacks, so records may be wrong");
+        }
+        Ok(Some(Change::Defined(name)))
     }
 
     async fn find_suspect(&mut self, shared: &mut Shared) -> Result<Option<Suspect>> {
         if self.unchecked.is_empty() && self.started.is_none_or(|started| started.elapsed() >= INTERVAL) {
-            let known = shared.history.catalog().tables().map(|(name, _)| name);
-            self.unchecked = known.filter(|name| shared.settings.captures(name)).cloned().collect();
+            let known = shared.history.catalog().tables();
+            let relevant =
+                known.filter(|(name, table)| shared.settings.captures(name) || !table.reacting_keys().is_empty());
+            self.unchecked = relevant.map(|(name, _)| name.clone()).collect();
             self.started = Some(Instant::now());
         }
 
         for _ in 0..CHECKS_MAX {
             let Some(name) = self.unchecked.pop() else { break };
             let Some(shown) = show(&name, shared).await? else { continue };
-            if shared.history.catalog().table(&name).is_some_and(|known| differs(known, &shown)) {
+            let Some(known) = shared.history.catalog().table(&name) else { continue };
+            if differs(known, &shown) || known.reacting_keys() != shown.reacting_keys() {
                 let binlog_end = shared.binlog_end().await?;
                 return Ok(Some(Suspect { name, shown, binlog_end, history_version: shared.history.version }));
             }
@@ -85,6 +99,11 @@ async fn show(name: &TableName, shared: &mut Shared) -> Result<Option<TableDefin
 fn differs(known: &TableDefinition, shown: &TableDefinition) -> bool {
     known.columns.len() != shown.columns.len()
         || known.columns.iter().zip(&shown.columns).any(|(known, shown)| !is_read_alike(known, shown))
+}
+
+fn has_further_cascade(known: &TableDefinition, shown: &TableDefinition) -> bool {
+    let is_known = |key: &ForeignKey| known.reacting_keys().iter().any(|other| other.reacts_like(key));
+    known.foreign_keys.is_some() && !shown.reacting_keys().iter().all(is_known)
 }
 
 fn is_read_alike(known: &Column, shown: &Column) -> bool {

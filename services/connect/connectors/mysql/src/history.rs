@@ -9,7 +9,7 @@ use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
 
 use crate::offset::nested;
-use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
+use crate::schema::{Catalog, Change, ForeignKey, Session, TableDefinition, TableName};
 
 pub struct History {
     prefix: String,
@@ -20,15 +20,11 @@ pub struct History {
     gaps: BTreeMap<TableName, String>,
     /// The qualified names of the tables whose gaps have opened or closed since the warnings were updated.
     pub changed_gaps: BTreeSet<String>,
-    /// The captured tables that foreign keys change without an event in the binlog.
-    cascading: BTreeSet<TableName>,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
     changed_tables: BTreeSet<TableName>,
     changed_databases: BTreeSet<String>,
-    /// The tables whose foreign keys are to be checked for cascades.
-    pub unchecked: BTreeSet<TableName>,
     /// Grows with each change of a definition in this task.
     pub version: u64,
     /// Whether missing definitions have been looked for since the last DDL.
@@ -48,11 +44,9 @@ impl History {
             with_records: BTreeSet::new(),
             gaps: BTreeMap::new(),
             changed_gaps: BTreeSet::new(),
-            cascading: BTreeSet::new(),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
-            unchecked: BTreeSet::new(),
             version: 0,
             has_searched: false,
             sought: BTreeSet::new(),
@@ -87,11 +81,7 @@ impl History {
                     self.open_gap(&name, reason);
                 }
             }
-            if offset.contains_key("cascading") {
-                self.cascading.insert(name.clone());
-            }
             if let Some(definition) = nested(offset, "definition")? {
-                self.unchecked.insert(name.clone());
                 self.catalog.insert(name, definition);
             }
         } else if let Some(charset) = offset.get("charset").and_then(Value::as_str) {
@@ -132,19 +122,6 @@ impl History {
         self.needs_report = true;
     }
 
-    pub fn cascading(&self) -> &BTreeSet<TableName> {
-        &self.cascading
-    }
-
-    /// Returns whether that is a change.
-    pub fn set_cascading(&mut self, name: &TableName, is_cascading: bool) -> bool {
-        let is_changed = if is_cascading { self.cascading.insert(name.clone()) } else { self.cascading.remove(name) };
-        if is_changed {
-            self.changed_tables.insert(name.clone());
-        }
-        is_changed
-    }
-
     /// Compares the filters with those of the previous task. Returns the tables that they have gained.
     pub fn apply_filters(&mut self, is_captured: impl Fn(&TableName) -> bool) -> Vec<TableName> {
         let excluded = std::mem::take(&mut self.excluded);
@@ -178,9 +155,14 @@ impl History {
     pub fn set_table(&mut self, name: &TableName, definition: TableDefinition) {
         self.catalog.set_table(name.clone(), definition);
         self.version += 1;
-        self.unchecked.insert(name.clone());
         self.needs_report = true;
         self.changed_tables.insert(name.clone());
+    }
+
+    pub fn add_foreign_keys(&mut self, name: &TableName, keys: &[ForeignKey]) {
+        if self.catalog.add_foreign_keys(name, keys) {
+            self.changed_tables.insert(name.clone());
+        }
     }
 
     pub fn forget(&mut self, name: &TableName) {
@@ -234,12 +216,12 @@ impl History {
             self.sought.clear();
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
-            self.unchecked.extend(tables_of(change).into_iter().cloned());
             match change {
                 Change::Renamed { from, to } => {
                     if self.unread.contains(from) {
                         self.mark_unread(to);
                     }
+                    self.changed_tables.extend(self.catalog.children(to).cloned());
                     vacated.insert(from);
                     vacated.remove(to);
                 }
@@ -286,9 +268,6 @@ impl History {
             if let Some(reason) = self.gaps.get(&name) {
                 offset.insert("snapshot_needed".into(), reason.as_str().into());
                 offset.insert("warned".into(), true.into());
-            }
-            if self.cascading.contains(&name) {
-                offset.insert("cascading".into(), true.into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());

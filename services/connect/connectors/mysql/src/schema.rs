@@ -8,6 +8,7 @@
 
 mod alteration;
 mod definition;
+mod foreign_key;
 mod session;
 #[cfg(test)]
 pub mod tests;
@@ -21,6 +22,8 @@ use self::alteration::{Alteration, follow_renames};
 pub use self::definition::{
     Base, Column, ColumnType, Index, Literal, TableDefinition, TableName, Validity, is_same_name,
 };
+use self::foreign_key::follow_foreign_keys;
+pub use self::foreign_key::{ForeignKey, Reaction};
 pub use self::session::{Server, Session, SqlMode};
 use crate::ddl::{self, Action, Content, Statement, Understood};
 use crate::online_migration::originals;
@@ -87,6 +90,34 @@ impl Catalog {
 
     pub fn tables(&self) -> impl Iterator<Item = (&TableName, &TableDefinition)> {
         self.tables.iter().filter(|(_, table)| table.validity == Validity::Current)
+    }
+
+    /// The tables that are not dropped, also those whose definitions are outdated.
+    pub fn existing(&self) -> impl Iterator<Item = (&TableName, &TableDefinition)> {
+        self.tables.iter().filter(|(_, table)| table.validity != Validity::Dropped)
+    }
+
+    /// Adds foreign keys to a table, of which nothing else need be known. Returns whether that is a change.
+    pub fn add_foreign_keys(&mut self, name: &TableName, keys: &[ForeignKey]) -> bool {
+        if !self.exists(name) {
+            self.insert(name.clone(), TableDefinition::unknown());
+        }
+
+        let known = &mut self.tables.get_mut(name).expect("the table was just inserted").foreign_keys;
+        let earlier_count = known.as_ref().map(Vec::len);
+        let known = known.get_or_insert_default();
+        for key in keys {
+            if !known.contains(key) {
+                known.push(key.clone());
+            }
+        }
+        earlier_count != Some(known.len())
+    }
+
+    /// The tables with a foreign key to `parent`.
+    pub fn children(&self, parent: &TableName) -> impl Iterator<Item = &TableName> {
+        let refers = move |table: &TableDefinition| table.reacting_keys().iter().any(|key| key.parent == *parent);
+        self.existing().filter(move |(_, table)| refers(table)).map(|(name, _)| name)
     }
 
     /// Each `DATABASE.TABLE.COLUMN` that a column's values have had, also in the original of a migration's copy.
@@ -214,6 +245,7 @@ impl Catalog {
             table.validity = Validity::Outdated;
             table.has_changed_values = true;
             follow_renames(table, actions);
+            follow_foreign_keys(table.foreign_keys.get_or_insert_default(), actions);
         }
         vec![Change::Unknown(name.clone()), Change::RowsRemoved(name.clone())]
     }
@@ -253,10 +285,13 @@ impl Catalog {
 
     fn create_table(&mut self, name: &TableName, content: Content, session: &Session) -> Understood<Vec<Change>> {
         let table = match content {
-            Content::Like(model) => self.table(&model).cloned(),
+            // A copy has no foreign keys.
+            Content::Like(model) => {
+                self.table(&model).map(|model| TableDefinition { foreign_keys: Some(Vec::new()), ..model.clone() })
+            }
             Content::Listed(actions) => {
                 let charset = self.databases.get(&name.database).cloned();
-                let empty = TableDefinition { charset, ..TableDefinition::default() };
+                let empty = TableDefinition { charset, foreign_keys: Some(Vec::new()), ..TableDefinition::default() };
                 Some(Alteration::apply(&empty, &actions, empty.charset.as_deref(), session)?.table)
             }
         };
@@ -355,6 +390,9 @@ impl Catalog {
             | Action::AddIndex { .. }
             | Action::RenameIndex { .. }
             | Action::DropIndex(_)
+            | Action::AddForeignKey { .. }
+            | Action::DropForeignKey(_)
+            | Action::DropConstraint(_)
             | Action::SetCharset(_)
             | Action::ConvertCharset(_)
             | Action::SetVersioning(_)
@@ -392,10 +430,19 @@ impl Catalog {
                 }
             }
             self.insert(to.clone(), table);
+            self.rename_parent(&from, &to);
             changes.push(Change::Renamed { from, to: to.clone() });
             changes.extend(self.is_outdated(&to).then_some(Change::Unknown(to)));
         }
         changes
+    }
+
+    /// Foreign keys stay with a table that is renamed.
+    fn rename_parent(&mut self, from: &TableName, to: &TableName) {
+        let keys = self.tables.values_mut().flat_map(|table| table.foreign_keys.iter_mut().flatten());
+        for key in keys.filter(|key| key.parent == *from) {
+            key.parent.clone_from(to);
+        }
     }
 }
 

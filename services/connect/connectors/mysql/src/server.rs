@@ -11,7 +11,7 @@ use crate::schema::{self, TableName};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'log_bin', 'binlog_format', \
     'binlog_row_image', 'binlog_row_value_options', 'gtid_mode', 'server_id', 'server_uuid', 'log_slave_updates', \
-    'log_replica_updates', 'lower_case_table_names', 'explicit_defaults_for_timestamp', 'innodb_native_foreign_keys')";
+    'log_replica_updates', 'lower_case_table_names', 'explicit_defaults_for_timestamp')";
 const SYSTEM_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 
 /// What a task reads about the server when it starts.

@@ -13,9 +13,10 @@ use highwater_connect_api::{Error, Result, WarningKind};
 use highwater_connect_capture::{Batch, now_ns};
 use tokio::time::Instant;
 
-use self::tables::Tables;
+use self::tables::{Map, Tables};
 use self::transaction::Transaction;
-use crate::binlog::{Binlog, Content, OpenError, Outcome, Stamp, Step};
+use crate::binlog::{Binlog, Content, OpenError, Operation, Outcome, Rows, Stamp, Step};
+use crate::cascades::Cascades;
 use crate::connection::malformed;
 use crate::definitions;
 use crate::envelope::Provenance;
@@ -31,6 +32,7 @@ const SKIP_REMEDY: &str = "To go on without these changes, set errors.tolerance=
 pub struct Stream {
     binlog: Binlog,
     tables: Tables,
+    cascades: Cascades,
     transaction: Option<Transaction>,
     includes_queries: bool,
     /// The time of the last transaction.
@@ -50,6 +52,7 @@ pub enum Stop {
 /// What the records of one event are built from, and where they go.
 struct Emitter<'a> {
     shared: &'a mut Shared,
+    cascades: &'a mut Cascades,
     batch: &'a mut Batch,
     snapshot: Option<&'a mut Progress>,
     tally: &'a mut transaction::Tally,
@@ -62,6 +65,7 @@ impl Stream {
         Ok(Self {
             binlog: Binlog::resume(shared, offset).await?,
             tables: Tables::default(),
+            cascades: Cascades::default(),
             transaction: None,
             includes_queries: shared.context.config.boolean("include.query"),
             time_us: None,
@@ -167,11 +171,25 @@ impl Stream {
             ..Provenance::default()
         };
         let snapshot = offset.snapshot.as_mut();
-        let mut emitter = Emitter { shared, batch, snapshot, tally: &mut transaction.tally, id: &transaction.id, at };
+        let mut emitter = Emitter {
+            shared,
+            cascades: &mut self.cascades,
+            batch,
+            snapshot,
+            tally: &mut transaction.tally,
+            id: &transaction.id,
+            at,
+        };
 
         match content {
             Content::TableMap(body) => return self.tables.handle_map(body, emitter.shared),
-            Content::Rows(rows) => emitter.handle_rows(&rows, self.tables.binding(rows.table_id)?)?,
+            Content::Rows(rows) => {
+                let map = self.tables.map(rows.table_id)?;
+                if rows.may_cascade && !emitter.follow_cascades(&rows, map).await? {
+                    return Ok(Some(Stop::Undefined));
+                }
+                emitter.handle_rows(&rows, map)?;
+            }
             Content::RowsQuery(sql) => transaction.query = self.includes_queries.then_some(sql),
             Content::Statement(statement) => {
                 let model = definitions::model_of(&statement, emitter.shared);
@@ -179,7 +197,7 @@ impl Stream {
                     return Ok(Some(Stop::Undefined));
                 }
 
-                let changes = emitter.handle_statement(&statement)?;
+                let changes = emitter.handle_statement(&statement).await?;
                 self.tables.forget(&changes);
                 if !changes.is_empty() {
                     Box::pin(time_zone::convert_defaults(&statement, emitter.shared)).await?;
@@ -247,6 +265,18 @@ impl Stream {
 }
 
 impl Emitter<'_> {
+    /// Repairs what foreign keys may have done with these rows. Returns false if the table's definition is needed first.
+    async fn follow_cascades(&mut self, rows: &Rows, map: &Map) -> Result<bool> {
+        self.cascades.update(self.shared).await?;
+        let compares_columns = rows.operation == Operation::Update && self.cascades.watches_updates(&map.name);
+        if compares_columns && self.shared.history.seek(&map.name) {
+            return Ok(false);
+        }
+
+        self.cascades.handle_rows(&map.name, &map.body, rows, self.snapshot.as_deref(), self.shared);
+        Ok(true)
+    }
+
     /// Notes for the snapshot that a table has changed in a way that no row images describe.
     fn note_unknown_change(&mut self, table: &TableName) {
         let name = table.to_string();

@@ -8,7 +8,6 @@ use highwater_connect_api::{
 use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
 
-use crate::cascades;
 use crate::chunks::Chunks;
 use crate::definitions;
 use crate::drift::Drift;
@@ -88,7 +87,6 @@ impl Capture {
         };
         self.maybe_add_heartbeat(&mut batch).await?;
         self.maybe_check_definitions().await?;
-        cascades::maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
         if self.offset.snapshot.is_none() {

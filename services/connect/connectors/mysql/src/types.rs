@@ -17,6 +17,7 @@ mod table_map;
 #[cfg(test)]
 mod tests;
 mod time;
+mod update;
 
 use highwater_connect_api::model::{SchemaBuilder, Type, Value};
 use highwater_connect_api::{Error, Header, Result};
@@ -29,6 +30,7 @@ use self::mapping::Mapping;
 pub use self::mapping::Modes;
 use self::storage::Storage;
 use self::table_map::TableMap;
+pub use self::update::changed_columns;
 use crate::connection::quote;
 use crate::schema::{Base, Column, DEFINITION_REMEDY, TableDefinition, TableName};
 

@@ -92,6 +92,8 @@ pub struct Rows {
     pub operation: Operation,
     /// Whether the images have the whole value of every column.
     pub is_complete: bool,
+    /// Whether foreign keys may have changed further rows, which the binlog lacks.
+    pub may_cascade: bool,
     pub images: Vec<u8>,
 }
 
@@ -203,13 +205,18 @@ impl Rows {
     /// The types come in triples of insert, update and delete: version 1 from 23 and version 2 from 30, and MariaDB's
     /// compressed forms from 166 and 169.
     fn parse(kind: u8, mut fields: Fields) -> Result<Self> {
+        const NO_FOREIGN_KEY_CHECKS: u64 = 1 << 1;
+        /// Since 9.6, MySQL performs and logs the cascades itself, unless `innodb_native_foreign_keys` is on.
+        const USE_SQL_FOREIGN_KEY: u64 = 1 << 4;
+
         let operation = match kind {
             23 | 30 | 166 | 169 => Operation::Insert,
             25 | 32 | 168 | 171 => Operation::Delete,
             _ => Operation::Update,
         };
         let table_id = fields.integer(6)?;
-        let _flags = fields.take(2)?;
+        let flags = fields.integer(2)?;
+        let may_cascade = operation != Operation::Insert && flags & (NO_FOREIGN_KEY_CHECKS | USE_SQL_FOREIGN_KEY) == 0;
         if !matches!(kind, 23..=25 | 166..=168) {
             let extra_bytes = fields.integer(2)? as usize;
             fields.take(extra_bytes.saturating_sub(2))?;
@@ -227,7 +234,7 @@ impl Rows {
         }
 
         let images = if kind > COMPRESSED_QUERY { fields.inflate()? } else { fields.0.to_vec() };
-        Ok(Self { table_id, operation, is_complete, images })
+        Ok(Self { table_id, operation, is_complete, may_cascade, images })
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Understood;
 use super::lexer::Token;
 use super::parser::Parser;
-use crate::schema::{ColumnType, Literal};
+use crate::schema::{ColumnType, ForeignKey, Literal};
 
 /// Attributes that change nothing in a record.
 const FLAGS: &[&str] = &[
@@ -31,9 +31,7 @@ const OPTIONS: &[&str] = &[
     "CHECK",
     "CONSTRAINT CHECK",
     "CONSTRAINT",
-    "MATCH",
 ];
-const REFERENTIAL_ACTIONS: &[&str] = &["RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT", "NO ACTION"];
 
 /// A column as a statement defines it, before the table's defaults apply.
 pub struct ColumnClause {
@@ -49,6 +47,7 @@ pub struct ColumnClause {
     pub is_versioned: bool,
     pub is_invisible: bool,
     pub has_on_update: bool,
+    pub reference: Option<Box<ForeignKey>>,
     pub placement: Option<Placement>,
 }
 
@@ -73,6 +72,7 @@ impl Parser<'_> {
             is_versioned: false,
             is_invisible: false,
             has_on_update: false,
+            reference: None,
             placement: None,
         };
 
@@ -83,6 +83,8 @@ impl Parser<'_> {
                 column.placement = Some(Placement::After(self.name()?));
             } else if self.take("INVISIBLE") {
                 column.is_invisible = true;
+            } else if self.take_any(&["REFERENCES", "CONSTRAINT REFERENCES"]) {
+                column.reference = self.column_reference(&column.name)?.map(Box::new);
             } else if !self.type_attribute(&mut column.ty)? && !self.value_attribute(&mut column)? {
                 self.skip_attribute()?;
             }
@@ -126,11 +128,9 @@ impl Parser<'_> {
         } else if self.take("AS") {
             column.is_generated = true;
             self.skip_parentheses();
-        } else if self.take_any(&["ON UPDATE", "ON DELETE"]) {
-            if !self.take_any(REFERENTIAL_ACTIONS) {
-                column.has_on_update = true;
-                self.literal()?;
-            }
+        } else if self.take("ON UPDATE") {
+            column.has_on_update = true;
+            self.literal()?;
         } else {
             return Ok(false);
         }
@@ -138,10 +138,7 @@ impl Parser<'_> {
     }
 
     fn skip_attribute(&mut self) -> Understood<()> {
-        if self.take_any(&["REFERENCES", "CONSTRAINT REFERENCES"]) {
-            self.table_name()?;
-            self.skip_parentheses();
-        } else if !self.skip_option(OPTIONS) && !self.take_any(FLAGS) {
+        if !self.skip_option(OPTIONS) && !self.take_any(FLAGS) {
             // The table map says whether a column is compressed.
             self.require("COMPRESSED")?;
         }

@@ -9,6 +9,8 @@ use crate::types::Charset;
 #[derive(Clone)]
 pub struct Parser<'a> {
     pub session: &'a Session<'a>,
+    /// The database of the table that the statement defines, where its foreign keys look for their parents.
+    pub target_database: String,
     current: Option<Token<'a>>,
     following: Lexer<'a>,
 }
@@ -16,7 +18,7 @@ pub struct Parser<'a> {
 impl<'a> Parser<'a> {
     pub fn new(text: &'a str, session: &'a Session<'a>) -> Self {
         let mut following = Lexer::new(text, session);
-        Self { session, current: following.next(), following }
+        Self { session, target_database: String::new(), current: following.next(), following }
     }
 
     pub fn peek(&self) -> Option<&Token<'a>> {
@@ -133,12 +135,24 @@ impl<'a> Parser<'a> {
     }
 
     pub fn table_name(&mut self) -> Understood<TableName> {
+        self.table_name_in(self.session.database)
+    }
+
+    /// The name of the table that the statement creates or alters.
+    pub fn target_name(&mut self) -> Understood<TableName> {
+        let name = self.table_name()?;
+        self.target_database.clone_from(&name.database);
+        Ok(name)
+    }
+
+    /// The name of a table, which is in `database` unless it is qualified.
+    pub fn table_name_in(&mut self, database: &str) -> Understood<TableName> {
         self.take(".");
         let first = self.object_name()?;
         if self.take(".") {
             return Ok(TableName::new(first, self.object_name()?));
         }
-        Ok(TableName::new(self.session.fold_case(self.session.database), first))
+        Ok(TableName::new(self.session.fold_case(database), first))
     }
 
     /// The name of a column, without the table's name that may precede it.

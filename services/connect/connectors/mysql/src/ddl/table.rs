@@ -3,7 +3,7 @@
 use super::lexer::Token;
 use super::parser::Parser;
 use super::{ColumnClause, Content, Understood};
-use crate::schema::{Index, Literal, TableName};
+use crate::schema::{ForeignKey, Index, Literal, TableName};
 
 /// Options of a table or of an alteration that change nothing in a record, and have one argument.
 const OPTIONS: &[&str] = &[
@@ -66,16 +66,8 @@ const REORGANIZATIONS: &[&str] = &[
     "UPGRADE PARTITIONING",
 ];
 /// Alterations that end at the next comma and change neither columns nor keys.
-const IRRELEVANT: &[&str] = &[
-    "ALTER INDEX",
-    "ALTER KEY",
-    "ALTER CHECK",
-    "ALTER CONSTRAINT",
-    "DROP FOREIGN KEY",
-    "DROP CHECK",
-    "DROP PERIOD FOR",
-    "DROP PERIOD IF",
-];
+const IRRELEVANT: &[&str] =
+    &["ALTER INDEX", "ALTER KEY", "ALTER CHECK", "ALTER CONSTRAINT", "DROP CHECK", "DROP PERIOD FOR", "DROP PERIOD IF"];
 
 /// One part of a statement about a table.
 pub enum Action {
@@ -116,6 +108,13 @@ pub enum Action {
         to: String,
     },
     DropIndex(String),
+    AddForeignKey {
+        key: ForeignKey,
+        if_absent: bool,
+    },
+    DropForeignKey(String),
+    /// Drops the unique index, foreign key or check with this name.
+    DropConstraint(String),
     /// Sets the character set of new columns. The name `default` stands for that of the database.
     SetCharset(String),
     /// Sets the character set of all columns.
@@ -269,15 +268,25 @@ impl Parser<'_> {
         if self.take("PRIMARY KEY") {
             return Ok(Action::DropIndex(Index::PRIMARY.to_owned()));
         }
-        if self.take_any(&["INDEX", "KEY", "CONSTRAINT"]) {
-            self.take("IF EXISTS");
-            return Ok(Action::DropIndex(self.name()?));
+        if self.take_any(&["INDEX", "KEY"]) {
+            return self.dropped_name().map(Action::DropIndex);
+        }
+        if self.take("FOREIGN KEY") {
+            return self.dropped_name().map(Action::DropForeignKey);
+        }
+        if self.take("CONSTRAINT") {
+            return self.dropped_name().map(Action::DropConstraint);
         }
 
         let if_exists = self.column_condition();
         let name = self.column_name()?;
         self.take_any(&["RESTRICT", "CASCADE"]);
         Ok(Action::DropColumn { name, if_exists })
+    }
+
+    fn dropped_name(&mut self) -> Understood<String> {
+        self.take("IF EXISTS");
+        self.name()
     }
 
     fn renaming(&mut self) -> Understood<Action> {
@@ -358,7 +367,10 @@ impl Parser<'_> {
             self.require(")")?;
             return Ok(Some(Action::AddPeriod(bounds)));
         }
-        if self.take_any(&["FOREIGN KEY", "CHECK"]) {
+        if self.take("FOREIGN KEY") {
+            return self.foreign_key(constraint).map(Some);
+        }
+        if self.take("CHECK") {
             self.skip_item();
             return Ok(None);
         }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::foreign_key::follow_foreign_keys;
 use super::{Base, Column, ColumnType, Index, Literal, Session, SqlMode, TableDefinition, is_same_name};
 use crate::ddl::{Action, ColumnClause, Placement, Understood};
 use crate::types;
@@ -49,6 +50,9 @@ impl<'a> Alteration<'a> {
         }
         alteration.keep_indexes(actions);
         alteration.add_indexes()?;
+        if let Some(keys) = &mut alteration.table.foreign_keys {
+            follow_foreign_keys(keys, actions);
+        }
         alteration.compare_values()?;
         Ok(alteration)
     }
@@ -223,7 +227,7 @@ impl<'a> Alteration<'a> {
                 {
                     index.name.clone_from(to);
                 }
-                is_dropped |= matches!(action, Action::DropIndex(name) if is_same_name(name, &old.name));
+                is_dropped |= matches!(action, Action::DropIndex(name) | Action::DropConstraint(name) if is_same_name(name, &old.name));
             }
             if !is_dropped {
                 self.table.indexes.push(index);

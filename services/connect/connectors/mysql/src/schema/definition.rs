@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::ForeignKey;
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TableName {
     pub database: String,
@@ -18,6 +20,9 @@ pub struct TableDefinition {
     pub id: u32,
     pub columns: Vec<Column>,
     pub indexes: Vec<Index>,
+    /// Those with a reaction. `None` until they are read from the server.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub foreign_keys: Option<Vec<ForeignKey>>,
     /// The character set of new columns, unless that of the database was unknown.
     pub charset: Option<String>,
     pub last_column_id: u32,
@@ -174,6 +179,11 @@ impl TableDefinition {
         declared.or_else(|| self.unique_keys().find(has_no_nulls)).unwrap_or_default()
     }
 
+    /// The known foreign keys through which the server changes this table. Other engines ignore theirs.
+    pub fn reacting_keys(&self) -> &[ForeignKey] {
+        self.foreign_keys.as_deref().filter(|_| !self.has_other_engine).unwrap_or_default()
+    }
+
     /// Stands for a table of which only the name is known.
     pub(super) fn unknown() -> Self {
         Self { validity: Validity::Outdated, ..Self::default() }
@@ -316,7 +326,7 @@ impl TableDefinition {
 
 impl Column {
     /// Every name that the column has, has had, or may have had.
-    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+    pub fn names(&self) -> impl Iterator<Item = &String> {
         self.former_names.iter().chain(&self.possible_names).chain([&self.name])
     }
 

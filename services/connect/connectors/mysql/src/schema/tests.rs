@@ -1,7 +1,7 @@
 use super::*;
 
-const MYSQL: Server = Server { is_mariadb: false, version: 80_403, lower_case_table_names: false };
-const MARIADB: Server = Server { is_mariadb: true, version: 101_106, ..MYSQL };
+pub const MYSQL: Server = Server { is_mariadb: false, version: 80_403, lower_case_table_names: false };
+pub const MARIADB: Server = Server { is_mariadb: true, version: 101_106, ..MYSQL };
 
 pub fn name() -> TableName {
     TableName::new("shop", "t")
@@ -12,12 +12,12 @@ pub fn table_after(script: &str) -> TableDefinition {
     run(&session(MYSQL), script).unwrap().0.remove(&name()).unwrap()
 }
 
-fn session(server: Server) -> Session<'static> {
+pub fn session(server: Server) -> Session<'static> {
     Session::of_show_create(server, "shop")
 }
 
 /// Returns the catalog and the changes of the last statement. Only `shop.t` is captured.
-fn run(session: &Session, script: &str) -> Result<(Catalog, Vec<Change>)> {
+pub fn run(session: &Session, script: &str) -> Result<(Catalog, Vec<Change>)> {
     let mut catalog = Catalog::default();
     catalog.set_database("shop", "latin1");
     let mut changes = Vec::new();

@@ -49,6 +49,11 @@ impl Overlay {
         }
     }
 
+    /// Whether the view may lack the transaction that the stream is in.
+    pub fn has_reached_uncertain(&self) -> bool {
+        self.has_reached_uncertain
+    }
+
     /// Takes the images before and after a change, which had `bytes` in the binlog.
     pub fn handle_row(&mut self, table: &Table, images: &[Option<Vec<Value>>; 2], bytes: usize) {
         let Some(rows) = self.tables.get_mut(&table.name).filter(|_| self.has_reached_uncertain) else { return };

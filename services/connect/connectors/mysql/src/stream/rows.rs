@@ -4,7 +4,7 @@ use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Header, Result};
 use highwater_connect_capture::envelope::{new_key_header, old_key_header, tombstone};
 
-use super::tables::Binding;
+use super::tables::{Binding, Map};
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::{Operation, Rows};
 use crate::connection::malformed;
@@ -16,11 +16,11 @@ use crate::types::RowFormat;
 type Images = [Option<Vec<Value>>; 2];
 
 impl Emitter<'_> {
-    pub fn handle_rows(&mut self, rows: &Rows, binding: &Binding) -> Result<()> {
+    pub fn handle_rows(&mut self, rows: &Rows, Map { name, binding, .. }: &Map) -> Result<()> {
         let (table, format) = match binding {
             Binding::Ignored => return Ok(()),
             Binding::Decoded(table, format) => (table, format),
-            Binding::Unreadable(name, error) => {
+            Binding::Unreadable(error) => {
                 self.note_unknown_change(name);
                 let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
                 if self.shared.history.catalog().is_outdated(name) {

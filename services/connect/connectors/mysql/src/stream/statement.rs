@@ -4,6 +4,7 @@ use highwater_connect_api::{Error, Result, WarningKind};
 
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::Statement;
+use crate::cascades::Effect;
 use crate::ddl::written_table;
 use crate::history::tables_of;
 use crate::online_migration::{is_ghost, is_migration_leftover};
@@ -18,7 +19,7 @@ const WRITING_VERBS: [&str; 8] = ["insert", "update", "delete", "replace", "load
 
 impl Emitter<'_> {
     /// Returns how the statement has changed the definitions.
-    pub fn handle_statement(&mut self, statement: &Statement) -> Result<Vec<Change>> {
+    pub async fn handle_statement(&mut self, statement: &Statement) -> Result<Vec<Change>> {
         if !self.tally.count_statement() {
             return Ok(Vec::new());
         }
@@ -27,7 +28,7 @@ impl Emitter<'_> {
         let sql = String::from_utf8_lossy(&statement.sql);
         let lowercase = sql.to_lowercase();
         if changes.is_empty() {
-            self.check_for_writes(&lowercase, statement)?;
+            self.check_for_writes(&lowercase, statement).await?;
         }
 
         let is_creation =
@@ -160,7 +161,7 @@ impl Emitter<'_> {
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.
-    fn check_for_writes(&mut self, sql: &str, statement: &Statement) -> Result<()> {
+    async fn check_for_writes(&mut self, sql: &str, statement: &Statement) -> Result<()> {
         if !WRITING_VERBS.contains(&verb(sql)) {
             return Ok(());
         }
@@ -171,6 +172,12 @@ impl Emitter<'_> {
                 self.shared.ask_for_snapshot(name, "was written by pt-table-checksum, which logs no rows");
             }
             return Ok(());
+        }
+
+        let only_inserts = verb(sql) == "insert" && !mentions(sql, "update");
+        if let Some(parent) = target.as_ref().filter(|_| !only_inserts) {
+            self.cascades.update(self.shared).await?;
+            self.cascades.handle_effect(parent, Effect::Any, self.snapshot.as_deref(), self.shared);
         }
 
         let database = statement.database.as_str();

@@ -19,22 +19,29 @@ const TABLE_IDS_MAX: usize = 8192;
 
 #[derive(Default)]
 pub struct Tables {
-    /// For each id, its last table map and the meaning of that.
-    maps: BTreeMap<u64, (Vec<u8>, Binding)>,
+    /// The last table map of each id.
+    maps: BTreeMap<u64, Map>,
     by_name: BTreeMap<TableName, Rc<Table>>,
+}
+
+/// A table map event and its meaning.
+pub struct Map {
+    pub body: Vec<u8>,
+    pub name: TableName,
+    pub binding: Binding,
 }
 
 pub enum Binding {
     Ignored,
     Decoded(Rc<Table>, RowFormat),
-    Unreadable(TableName, Error),
+    Unreadable(Error),
 }
 
 impl Tables {
     pub fn handle_map(&mut self, body: Vec<u8>, shared: &Shared) -> Result<Option<Stop>> {
         let mut fields = Fields(&body);
         let id = fields.integer(6)?;
-        if self.maps.get(&id).is_some_and(|(known, _)| *known == body) {
+        if self.maps.get(&id).is_some_and(|known| known.body == body) {
             return Ok(None);
         }
 
@@ -45,20 +52,19 @@ impl Tables {
         } else if let Some(table) = self.table(&name, shared)? {
             match table.row_type.bind(&body) {
                 Ok(format) => Binding::Decoded(table, format),
-                Err(error) => Binding::Unreadable(name, error),
+                Err(error) => Binding::Unreadable(error),
             }
         } else if shared.history.has_searched {
-            let error = undefined(&name);
-            Binding::Unreadable(name, error)
+            Binding::Unreadable(undefined(&name))
         } else {
             return Ok(Some(Stop::Undefined));
         };
-        self.maps.insert(id, (body, binding));
+        self.maps.insert(id, Map { body, name, binding });
         Ok(None)
     }
 
-    pub fn binding(&self, id: u64) -> Result<&Binding> {
-        self.maps.get(&id).map(|(_, binding)| binding).ok_or_else(|| malformed("rows come without a table map"))
+    pub fn map(&self, id: u64) -> Result<&Map> {
+        self.maps.get(&id).ok_or_else(|| malformed("rows come without a table map"))
     }
 
     /// Drops what DDL has outdated.
