@@ -17,6 +17,10 @@ WORKER = {"key.converter.schemas.enable": "false", "value.converter.schemas.enab
 ITEMS = "CREATE TABLE items (id int PRIMARY KEY, n int)"
 
 
+def is_incremental(event: dict) -> bool:
+    return event["source"]["snapshot"] == "incremental"
+
+
 class Capture:
     def __init__(self, name, stack, server, broker, worker):
         self.name = name
@@ -80,10 +84,11 @@ class Capture:
         self.sql(f"INSERT INTO marks VALUES ({self.marks})")
         self.wait("mark", lambda: {"id": self.marks} in [event["after"] for event in self.events("marks")])
 
-    def expect(self, changes):
+    def expect(self, changes, with_repairs=True):
         """Compares the topic of `items` with operations and ids, as in "r1 c2"."""
         self.catch_up()
-        found = [f"{event['op']}{(event['after'] or event['before'] or {'id': ''})['id']}" for event in self.events()]
+        events = [event for event in self.events() if with_repairs or not is_incremental(event)]
+        found = [f"{event['op']}{(event['after'] or event['before'] or {'id': ''})['id']}" for event in events]
         assert found == changes.split(), found
 
     def expect_exact_history(self, table: str = "items") -> None:
@@ -129,7 +134,7 @@ class Capture:
 
     def repairs(self, table: str) -> list[dict]:
         """The events that repairs and incremental snapshots have sent."""
-        return [event for event in self.events(table) if event["source"]["snapshot"] == "incremental"]
+        return [event for event in self.events(table) if is_incremental(event)]
 
     def wait_for_cursor(self, table: str) -> None:
         self.wait(f"cursor in {table}", lambda: f'"{table}"' in self.offset().get("snapshot_progress", ""))

@@ -1,38 +1,31 @@
-"""A topic never stops mirroring its table in silence."""
-
-import os
-import subprocess
+"""A topic mirrors its table, if necessary after a repair, or else the task stops."""
 
 from capture import ITEMS, Capture
 from servers import consume
-from snapshot import request_snapshot
 
 
-def expect_gaps(it, *tables):
-    def gaps():
-        warnings = [warning for task in it.worker.status(it.name)["tasks"] for warning in task.get("warnings", [])]
-        return [warning["message"].split()[1] for warning in warnings if warning["kind"] == "snapshot_needed"]
-
-    it.catch_up()
-    it.wait(f"gaps in {tables}", lambda: gaps() == [f"{it.name}.{table}" for table in tables])
-
-
-def acknowledge(it: Capture) -> None:
-    subprocess.run([os.environ["HIGHWATER"] + "-connect", "acknowledge", "--url", it.worker.url, it.name],
-                   check=True, stdout=subprocess.DEVNULL)
-
-
-def a_gap_stays_until_its_table_is_read(it):
-    it.sql("CREATE TABLE other LIKE items")
+def ddl_that_changes_rows_is_repaired(it):
+    it.fill("items", [1, 2])
     it.start()
     it.catch_up()
-    it.sql(*(f"ALTER TABLE {table} ADD twice int AS (id * 2) STORED" for table in ("items", "other")))
-    expect_gaps(it, "items", "other")
-    request_snapshot(it, f"{it.name}.items")
-    expect_gaps(it, "other")
+    it.sql("ALTER TABLE items ADD twice int AS (id * 2) STORED")
+    it.expect_equal("items")
 
 
-def a_gap_restarts_a_running_snapshot(it):
+def a_snapshot_that_an_earlier_release_has_advised_is_taken(it):
+    it.fill("items", [1])
+    it.start({"snapshot.mode": "no_data"})
+    it.catch_up()
+    with it.stopped():
+        offsets = it.worker.call("GET", f"{it.path}/offsets")["offsets"]
+        [entry] = [entry for entry in offsets if entry["partition"].get("table") == "items"]
+        entry["offset"] |= {"snapshot_needed": "has had rows changed by DDL", "warned": True}
+        it.worker.call("PATCH", f"{it.path}/offsets", {"offsets": [entry]})
+    it.expect_equal("items")
+    assert "snapshot_needed" not in str(it.worker.call("GET", f"{it.path}/offsets"))
+
+
+def ddl_restarts_a_running_snapshot(it):
     it.fill("items", range(300))
     it.sql("CREATE TABLE signals (id serial, type text, data text)")
     it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2,
@@ -43,33 +36,33 @@ def a_gap_restarts_a_running_snapshot(it):
     assert 0 < len(it.events()) < 300, "the table must be partly read"
 
     it.sql("ALTER TABLE items ADD twice int AS (id * 2) STORED", signal("resume", ""))
-    it.wait("all rows", lambda: sum("twice" in event["after"] for event in it.events()) == 300)
-    expect_gaps(it)
+    it.expect_equal("items")
 
 
-def a_table_that_is_granted_or_included_later_has_a_gap(it):
+def a_table_that_is_granted_or_included_later_is_read(it):
     user = "narrow@'127.0.0.1'"
     it.sql("CREATE TABLE hidden LIKE items", f"CREATE USER {user} IDENTIFIED BY 'secret'",
            f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}",
            f"GRANT SELECT ON items TO {user}", f"GRANT SELECT ON marks TO {user}")
+    for table in ("hidden", "items"):
+        it.fill(table, [1])
     it.start({"database.user": "narrow", "table.include.list": ".*marks,.*hidden"})
     it.expect_status(".*hidden in table.include.list matches no table")
-    expect_gaps(it)
+    it.catch_up()
     with it.stopped():
         it.sql(f"GRANT SELECT ON hidden TO {user}", "CREATE TABLE fresh LIKE items", f"GRANT SELECT ON fresh TO {user}")
         it.put({"database.user": "narrow"})
-    expect_gaps(it, "hidden", "items")
+    it.expect_equal("hidden", "items")
 
 
-def shared_topics_and_kept_rows_raise_warnings(it):
+def a_shared_topic_raises_a_warning(it):
     it.start()
-    it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items", "TRUNCATE items")
-    it.expect_status("share the topic", "items was truncated")
+    it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items")
+    it.expect_status("share the topic")
     it.catch_up()
     with it.stopped():
         it.sql("DROP TABLE `订单`")
-    expect_gaps(it, "items")
-    it.expect_status("订单 was dropped")
+    it.catch_up()
     it.wait("one table per topic", lambda: "share the topic" not in it.status())
 
 
@@ -135,7 +128,7 @@ def gtids_that_are_used_again_fail(it):
         it.sql("DO SLEEP(1)", reset)
 
     reset_binlog()
-    it.start()
+    it.start({"snapshot.mode": "initial"})
     it.catch_up()
     with it.stopped():
         reset_binlog()
@@ -144,7 +137,7 @@ def gtids_that_are_used_again_fail(it):
     it.expect_status("FAILED", "reset or restored")
     it.put({"snapshot.mode": "when_needed"})
     it.wait("rows", it.events)
-    it.expect("r1")
+    it.expect("r1", with_repairs=False)
 
 
 def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
@@ -160,42 +153,27 @@ def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
                "UPDATE archive SET m = 1")
     it.catch_up()
     for table in ("_items_gho", "_goods_new", "goods", "archive"):
-        assert [event["after"] for event in it.events(table)] == [{"id": 1}], table
+        assert {str(event["after"]) for event in it.events(table)} == {str({"id": 1})}, table
 
 
-def a_warning_of_extra_rows_lasts_until_it_is_acknowledged(it):
-    warning = f"Copies of {it.name}.items may keep rows"
+def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
     it.fill("items", [1])
     it.start()
     it.catch_up()
     it.sql("DROP TABLE items", ITEMS, "INSERT INTO items VALUES (2, 0)")
-    it.catch_up()
-    with it.stopped():
-        pass
-    it.catch_up()
-    it.expect_status(warning)
-    request_snapshot(it, f"{it.name}.items")
-    it.wait("snapshot", lambda: len(it.events()) == 3)
-    it.expect_status(warning)
+    it.expect_equal("items")
 
-    acknowledge(it)
     with it.stopped():
-        it.sql("TRUNCATE marks")
-    it.expect_status(f"Copies of {it.name}.marks may keep rows")
-    assert warning not in it.status()
-
-    it.expect_status("snapshot_needed")
-    acknowledge(it)
-    with it.stopped():
-        it.sql("TRUNCATE items")
-    expect_gaps(it, "items")
+        it.sql("TRUNCATE items", "INSERT INTO items VALUES (3, 0)")
+    it.expect_equal("items")
 
 
 CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
-          a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
-          a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
+          ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,
+          ddl_restarts_a_running_snapshot,
+          a_table_that_is_granted_or_included_later_is_read, a_shared_topic_raises_a_warning,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
           an_excluded_column_stays_hidden_in_copies_and_renamed_tables,
-          a_warning_of_extra_rows_lasts_until_it_is_acknowledged,
+          copies_lose_the_rows_of_a_table_that_is_emptied,
           a_key_that_could_merge_rows_is_an_error]

@@ -63,34 +63,47 @@ def interrupt_keyless_table(it: Capture, *statements: str) -> None:
     kill_in_table(it, "log")
     it.sql(*statements)
     it.worker.start()
-    it.catch_up()
 
 
 def a_keyless_table_continues_without_duplicates(it: Capture) -> None:
     interrupt_keyless_table(it, "INSERT INTO log VALUES (-1, 0)", f"DELETE FROM log WHERE id = {ROWS - 1}")
+    it.catch_up()
     it.expect_exact_history("log")
     assert "weak_delivery" not in it.status()
 
 
-def a_keyless_table_whose_sent_rows_change_has_a_warning(it: Capture) -> None:
+def a_keyless_table_whose_sent_rows_change_stops_the_task(it: Capture) -> None:
     interrupt_keyless_table(it, "UPDATE log SET n = 1 WHERE id = 0")
-    it.expect_lasting("may keep duplicate")
+    it.expect_status("FAILED", f"{it.name}.log", "no primary key")
     assert {event["after"]["id"]: event["after"]["n"] for event in it.events("log")} == dict(
         it.sql("SELECT * FROM log"))
 
 
-def a_forbidden_lock_has_a_warning(it: Capture) -> None:
+def a_snapshot_without_its_lock_is_repaired(it: Capture) -> None:
     if it.is_mariadb:
         return
     it.server = it.stack.enter_context(MySql("--gtid-mode=OFF_PERMISSIVE"))
     it.create_database()
     it.fill("items", [1])
     it.start({"snapshot.locking.mode": "none"})
-    it.expect_lasting("forbids a lock")
-    it.expect("r1")
+    it.wait("a repair", lambda: it.repairs("items"))
+    it.expect_equal("items")
+
+
+def an_xa_commit_during_the_snapshot_is_repaired_on_mariadb(it: Capture) -> None:
+    if not it.is_mariadb:
+        return
+    it.sql("CREATE TABLE orders LIKE items")
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items")
+    it.sql("XA START 'a'", "INSERT INTO orders VALUES (1, 0)", "XA END 'a'", "XA PREPARE 'a'", "XA COMMIT 'a'")
+    it.worker.start()
+    it.wait("a repair", lambda: it.repairs("orders"))
+    it.expect_equal("orders")
+    assert not it.repairs("items")
 
 
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
-          a_keyless_table_whose_sent_rows_change_has_a_warning, a_forbidden_lock_has_a_warning,
+          a_keyless_table_whose_sent_rows_change_stops_the_task, a_snapshot_without_its_lock_is_repaired,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
-          a_table_that_starts_over_has_a_lasting_warning]
+          a_table_that_starts_over_has_a_lasting_warning, an_xa_commit_during_the_snapshot_is_repaired_on_mariadb]

@@ -1,9 +1,8 @@
-"""Restores, and DDL that is unknown or unlogged, leave the topics right or raise a warning."""
+"""Restores, and DDL that is unknown or unlogged, leave the topics right, if necessary after a repair."""
 
 import subprocess
 
 from capture import Capture
-from snapshot import request_snapshot
 
 # Both servers take an exponent right after the point, which the connector's parser does not know.
 UNKNOWN_CLAUSE = "weight double DEFAULT 1.e3"
@@ -31,11 +30,11 @@ def a_restore_from_a_dump_stops_and_reveals_nothing(it: Capture) -> None:
     with it.stopped():
         run_client(it, "mariadb", script=dump)
         it.fill("items", [3])
-    it.expect("r1 r2 c1 c2 c3")
+    it.expect("r1 r2 c1 c2 c3", with_repairs=False)
+    it.expect_equal("items", columns="id")
+    it.expect_equal("parts")
     assert all(list(event["after"]) == ["id"] for event in it.events())
     assert not it.events("everything")
-    it.expect_exact_history("parts")
-    it.expect_lasting(f"Copies of {it.name}.items may keep rows")
 
 
 def a_backup_table_and_a_reset_reveal_nothing(it: Capture) -> None:
@@ -93,25 +92,31 @@ def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
                "INSERT INTO brief VALUES ()", "DROP TABLE brief")
     it.expect_status("FAILED", "cannot understand")
     it.put(keys)
-    it.expect("c1 c3")
-    it.expect_lasting(f"Table {it.name}.items ")
+    it.expect("c1 c3", with_repairs=False)
+    it.expect_equal("items", columns="id, k")
+    assert {tuple(event["after"]) for event in it.events()[1:]} == {("id", "k")}
 
-    request_snapshot(it, f"{it.name}.items")
-    it.wait("snapshot", lambda: len(it.events()) == 5)
-    assert [list(event["after"]) for event in it.events()] == [["id"]] + 4 * [["id", "k"]]
+
+def unknown_ddl_is_repaired_without_a_further_write(it: Capture) -> None:
+    it.fill("items", [1])
+    it.start()
+    it.catch_up()
+    it.sql(f"ALTER TABLE items ADD {UNKNOWN_CLAUSE}")
+    it.expect_equal("items")
+    assert it.worker.status(it.name)["tasks"][0]["failures"] == 0
 
 
 def unlogged_ddl_is_noticed(it: Capture) -> None:
-    it.sql("ALTER TABLE items ADD state enum('on', 'off')")
+    it.sql("ALTER TABLE items ADD state enum('on', 'off')", "INSERT INTO items VALUES (0, 7, 'off')")
     it.start({"column.exclude.list": f"{it.name}.items.n"})
     it.catch_up()
     with it.stopped():
         it.sql("SET sql_log_bin = 0", "ALTER TABLE items MODIFY state enum('off', 'on'), CHANGE n plain int")
-    it.expect_lasting("DDL that the binlog lacks")
+    it.wait("a repair", lambda: it.repairs("items"))
 
     it.sql("INSERT INTO items VALUES (1, 7, 'on')")
     it.catch_up()
-    assert [event["after"] for event in it.events()] == [{"id": 1, "state": "on"}]
+    assert [event["after"] for event in it.events()] == 2 * [{"id": 0, "state": "off"}] + [{"id": 1, "state": "on"}]
     it.expect_status("items.plain is left out")
 
 
@@ -163,7 +168,7 @@ def reset(it: Capture) -> None:
 
 def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
     reset(it)
-    it.start()
+    it.start({"snapshot.mode": "initial"})
     it.catch_up()
     with it.stopped():
         purge(it)
@@ -179,25 +184,22 @@ def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
     it.expect_status("FAILED", "reset or restored")
 
 
-def a_lost_binlog_has_a_warning_after_new_offsets(it: Capture) -> None:
-    """Copies kept the deleted rows, under a clean status."""
+def a_lost_binlog_is_repaired(it: Capture) -> None:
     it.fill("items", [1, 2])
     it.start()
     it.catch_up()
-    with it.stopped():
-        it.sql("DELETE FROM items WHERE id = 2")
-        purge(it)
-    it.expect_status("FAILED", "does not continue")
-
-    with it.stopped():
-        it.worker.call("DELETE", f"{it.path}/offsets")
-    it.wait("the new snapshot", lambda: len(it.events()) == 3)
-    assert f"{it.name}.items --replace" in it.status()
+    for id, lose in enumerate([purge, reset], 1):
+        with it.stopped():
+            it.sql(f"DELETE FROM items WHERE id = {id}", f"ALTER TABLE items ADD c{id} int",
+                   f"INSERT INTO items (id) VALUES ({id + 2})")
+            lose(it)
+        it.wait("the new row", lambda id=id: any(event["after"]["id"] == id + 2 for event in it.events()))
+        it.expect_equal("items")
 
 
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
           unlogged_ddl_is_noticed, an_early_year_is_kept_and_a_zero_date_is_an_error,
-          a_default_is_read_in_the_zone_of_its_session,
+          a_default_is_read_in_the_zone_of_its_session, unknown_ddl_is_repaired_without_a_further_write,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
-          a_lost_binlog_has_a_warning_after_new_offsets, an_unrecognized_copy_has_one_warning,
+          a_lost_binlog_is_repaired, an_unrecognized_copy_has_one_warning,
           a_copy_that_renames_an_excluded_column_has_a_warning]

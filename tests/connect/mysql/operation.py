@@ -84,17 +84,18 @@ def a_frozen_and_then_killed_server_is_resumed(it):
 
 
 def a_purged_binlog_fails_until_a_snapshot_is_allowed(it):
-    it.start()
+    it.fill("items", [0])
+    it.start({"snapshot.mode": "initial"})
     it.catch_up()
     with it.stopped():
-        it.fill("items", [1])
+        it.sql("UPDATE items SET id = 1")
         newest = it.sql("FLUSH BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
         it.wait("purge", lambda: len(it.sql(f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")) == 1)
     it.expect_status("FAILED", "snapshot.mode=when_needed")
     it.put({"snapshot.mode": "when_needed"})
-    it.wait("rows", it.events)
-    it.expect("r1")
-    it.expect_status(f"{it.name}.items --replace")
+    it.wait("rows", lambda: len(it.events()) > 1)
+    it.expect("r0 r1", with_repairs=False)
+    it.expect_equal("items")
 
 
 def replicate(it, primary, replica):

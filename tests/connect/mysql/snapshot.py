@@ -11,6 +11,7 @@ from contextlib import contextmanager
 
 from capture import Capture
 from databases import MySql
+from servers import produce
 
 COUNT_LOCKS = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_lock_tables', 'Com_flush')"
 
@@ -180,7 +181,8 @@ def a_busy_table_without_a_key_needs_no_lock(it: Capture) -> None:
     with ceaseless_commits(it, "INSERT INTO log SELECT * FROM log WHERE id = {id} AND n = 0",
                            "UPDATE log SET n = 2 WHERE id = {id} AND n = 1 LIMIT 1", "INSERT INTO ticks VALUES (0)"):
         it.start()
-        it.catch_up()
+        # Identical rows are exact only if the commits happen to pause.
+        it.wait("the end or a stop", lambda: "snapshot" not in it.offset() or "ticks needs a brief lock" in it.status())
     it.catch_up()
     assert it.sql(COUNT_LOCKS) == locks
 
@@ -191,10 +193,7 @@ def a_busy_table_without_a_key_needs_no_lock(it: Capture) -> None:
                 rows[image["id"], image["n"]] += difference
     assert rows == Counter(it.sql("SELECT id, n FROM log"))
     assert f"{it.name}.log" not in it.status()
-
-    # Identical rows are exact only if the commits happen to pause.
-    if len(it.events("ticks")) != len(it.sql("SELECT n FROM ticks")):
-        it.expect_lasting(f"snapshot of {it.name}.ticks")
+    assert len(it.events("ticks")) == len(it.sql("SELECT n FROM ticks"))
 
 
 def commits_in_progress_are_exact_without_gtids(it):
@@ -203,6 +202,33 @@ def commits_in_progress_are_exact_without_gtids(it):
     it.server = it.stack.enter_context(MySql("--gtid-mode=OFF"))
     it.create_database()
     expect_exact_snapshot_under_slow_commits(it, "LIKE items")
+
+
+def an_xa_commit_that_is_not_visible_yet_is_not_undone(it: Capture) -> None:
+    """A wait for a replica holds MariaDB's commit after it is logged. A chunk then sent the old row after the update."""
+    if not it.is_mariadb:
+        return
+    it.fill("items", [1])
+    signals = f"{it.name}-signals"
+    produce(it.bootstrap, signals, [("another connector", "{}")])
+    it.start({"snapshot.mode": "no_data", "signal.enabled.channels": "kafka", "signal.kafka.topic": signals})
+    it.catch_up()
+    it.sql("XA START 'a', 'b'", "UPDATE items SET n = 1", "XA END 'a', 'b'", "XA PREPARE 'a', 'b'")
+
+    release = "SET GLOBAL rpl_semi_sync_master_enabled = OFF"
+    it.stack.callback(it.sql, release)
+    it.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, GLOBAL rpl_semi_sync_master_timeout = 120000",
+           "SET GLOBAL rpl_semi_sync_master_enabled = ON")
+    with ThreadPoolExecutor() as pool:
+        commit = pool.submit(it.sql, "XA COMMIT 'a', 'b'")
+        it.wait("the update", it.events)
+        signal = {"type": "execute-snapshot", "data": {"data-collections": [f"{it.name}.items"]}}
+        produce(it.bootstrap, signals, [(it.name, json.dumps(signal))])
+        it.wait("a wait or the row", lambda: "not yet visible" in it.status() or it.repairs("items"))
+        it.sql(release)
+        commit.result()
+    it.wait("the row", lambda: it.repairs("items"))
+    it.expect_equal("items")
 
 
 def a_trial_prints_rows(it):
@@ -298,4 +324,5 @@ CHECKS = [tables_of_one_row_have_debeziums_marks,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,
           an_open_transaction_does_not_delay_the_snapshot, commits_in_progress_need_no_lock,
           commits_in_progress_are_exact_without_a_key, commits_in_progress_are_exact_without_gtids,
-          a_condition_names_only_published_columns, a_busy_table_without_a_key_needs_no_lock]
+          a_condition_names_only_published_columns, a_busy_table_without_a_key_needs_no_lock,
+          an_xa_commit_that_is_not_visible_yet_is_not_undone]

@@ -38,13 +38,13 @@ def ddl_while_stopped_applies_at_its_place(it):
 
 
 def a_table_from_another_database_is_looked_up(it):
-    it.sql("CREATE TABLE shop.outside (id int PRIMARY KEY, n int)")
+    it.sql("CREATE TABLE shop.outside (id int PRIMARY KEY, n int)", "INSERT INTO shop.outside VALUES (1, 0)")
     it.start()
     it.sql("RENAME TABLE shop.outside TO inside", "BEGIN", "INSERT INTO items VALUES (1, 0)",
            "INSERT INTO inside VALUES (2, 0)", "COMMIT")
     it.expect("c1")
-    it.expect_exact_history("inside")
-    it.expect_status("highwater connect snapshot")
+    it.expect_equal("inside")
+    assert it.events("inside")[0]["op"] == "c"
 
 
 def a_table_like_one_of_another_database_has_all_its_changes(it):
@@ -120,13 +120,21 @@ def a_partial_row_image_fails(it):
     expect_failure_until_tolerated(it, "binlog_row_image = MINIMAL", "binlog_row_image=FULL")
 
 
-def changes_without_row_events_raise_warnings(it):
+def a_statement_on_a_view_raises_a_warning(it):
     it.fill("items", [1])
     it.start({"table.include.list": ".*items"})
     it.sql("CREATE VIEW shop.disguise AS SELECT * FROM items", "USE shop", "SET binlog_format = STATEMENT",
            "UPDATE disguise SET n = 1")
-    it.sql("CREATE TABLE reloaded LIKE items", "RENAME TABLE items TO former, reloaded TO items")
-    it.expect_status("RUNNING", "logged as a statement", "lacks the earlier rows")
+    it.expect_status("RUNNING", "logged as a statement")
+
+
+def a_table_that_is_swapped_is_repaired(it):
+    it.fill("items", [1])
+    it.start({"table.include.list": ".*items,.*marks"})
+    it.catch_up()
+    it.sql("CREATE TABLE reloaded LIKE items", "INSERT INTO reloaded VALUES (2, 0)",
+           "RENAME TABLE items TO former, reloaded TO items")
+    it.expect_equal("items")
 
 
 def a_generated_key_is_read_although_the_server_hides_it(it):
@@ -146,7 +154,7 @@ def a_generated_key_is_read_although_the_server_hides_it(it):
 
 
 def a_statement_that_only_reads_captured_tables_is_passed(it):
-    it.sql("CREATE TABLE sums (tbl varchar(64), chunk int, this_crc int, this_cnt int)",
+    it.sql("CREATE TABLE sums (tbl varchar(64), chunk int, this_crc int, this_cnt int, PRIMARY KEY (tbl))",
            "CREATE TABLE shop.totals (n int)")
     it.start()
     it.catch_up()
@@ -155,13 +163,13 @@ def a_statement_that_only_reads_captured_tables_is_passed(it):
            "INSERT INTO shop.totals SELECT count(*) FROM items")
     it.fill("items", [1])
     it.expect("c1")
-    it.expect_status("RUNNING", "sums was written by pt-table-checksum")
+    it.wait("the checksum", lambda: it.copy("sums") == [("items", 1, 0, 0)])
 
 
 CHECKS = [changes_arrive_with_the_older_keys, ddl_while_stopped_applies_at_its_place,
           a_table_from_another_database_is_looked_up, only_committed_rows_of_xa_and_savepoints_arrive,
           compressed_events_are_read, a_large_transaction_resumes_in_its_middle, a_write_in_statement_format_fails,
-          a_partial_row_image_fails, changes_without_row_events_raise_warnings,
+          a_partial_row_image_fails, a_statement_on_a_view_raises_a_warning,
           a_generated_key_is_read_although_the_server_hides_it,
-          a_table_like_one_of_another_database_has_all_its_changes,
+          a_table_that_is_swapped_is_repaired, a_table_like_one_of_another_database_has_all_its_changes,
           a_statement_that_only_reads_captured_tables_is_passed]

@@ -61,7 +61,8 @@ impl Chunks {
         Ok(())
     }
 
-    async fn read(&mut self, request: &Request, shared: &Shared, frontier: &Checkpoint) -> Result<Chunk> {
+    async fn read(&mut self, request: &Request, shared: &mut Shared, frontier: &Checkpoint) -> Result<Chunk> {
+        shared.xa_commits.check_visible(&mut shared.connection).await?;
         let mut connection = self.take_connection(shared).await?;
         let table = find_table(&request.table, self.table.take(), shared)?;
         let table = self.table.insert(table);

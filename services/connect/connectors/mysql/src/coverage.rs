@@ -1,12 +1,6 @@
-//! Warnings about topics that do not mirror their tables.
-//!
-//! A *gap* is the reason why a table needs a snapshot. The history stores it until one has read the whole table. Its
-//! warning is raised when it opens, so that an operator can acknowledge it.
+//! Repairs of topics that do not mirror their tables, and warnings about what a repair cannot change.
 
-use std::collections::BTreeMap;
-
-use highwater_connect_api::{Error, Pattern, WarningKind};
-use highwater_connect_capture::incremental::LOST_LOG_REMEDY;
+use highwater_connect_api::{Pattern, WarningKind};
 
 use crate::schema::TableName;
 use crate::settings::SnapshotMode;
@@ -16,41 +10,36 @@ use crate::shared::Shared;
 const LABELS: &str = "labels";
 
 impl Shared {
-    /// Notes that a table has rows that its topic lacks. An incremental snapshot that is reading it starts over.
-    pub fn ask_for_snapshot(&mut self, table: &TableName, reason: &str) {
-        self.history.open_gap(table, reason);
-        self.incremental.start_over(&table.to_string());
+    /// Queues a repair of a table that has changed without records. A snapshot that is reading it starts over.
+    pub fn repair(&mut self, table: &TableName, reason: &str) {
+        let name = table.to_string();
+        self.incremental.note_missing_rows(&name, &format!("Table {name} {reason}."));
+        self.incremental.start_over(&name);
+    }
+
+    /// Queues the repairs that an earlier release has only advised.
+    pub fn repair_stored_gaps(&mut self) {
+        for (table, reason) in std::mem::take(&mut self.history.stored_gaps) {
+            self.context.warnings.resolve(WarningKind::SnapshotNeeded, &table.to_string());
+            if self.settings.captures(&table) {
+                self.repair(&table, &reason);
+            }
+        }
     }
 
     /// Asks for the existing rows of a table that is captured from now on.
     pub fn note_late_table(&mut self, table: &TableName) {
         let wants_rows = self.settings.snapshot_mode != SnapshotMode::NoData && self.settings.snapshots(table);
         if wants_rows && !self.history.unread().contains(table) {
-            self.ask_for_snapshot(table, "was excluded or unknown before, so its topic may lack the earlier rows");
+            self.repair(table, "was excluded or unknown before, so its topic may lack the earlier rows");
         }
     }
 
-    /// Warns that a part of the binlog is lost, and with it any deletes.
-    pub fn note_lost_binlog(&mut self, lost: Error) {
-        let known = self.history.catalog().tables().map(|(name, _)| name);
-        let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
-        for name in &captured {
-            self.incremental.note_extra_rows(&name.to_string(), &lost.cause);
-        }
-
-        // Debezium's offsets name no tables.
-        if captured.is_empty() {
-            self.context.warnings.raise(WarningKind::LostInput, "binlog", lost.with_remedy(LOST_LOG_REMEDY));
-        }
-    }
-
-    /// Updates the warnings, if definitions or gaps have changed.
+    /// Updates the warnings, if definitions have changed.
     pub fn maybe_report_coverage(&mut self) {
         if !std::mem::take(&mut self.history.needs_report) {
             return;
         }
-
-        self.report_gaps();
 
         let known = self.history.catalog().tables().map(|(name, _)| name);
         let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
@@ -59,19 +48,6 @@ impl Shared {
 
         let names = captured.iter().map(|name| (name.database.as_str(), name.table.as_str()));
         self.settings.common.report_shared_topics(names, &self.context.warnings);
-    }
-
-    fn report_gaps(&mut self) {
-        let changed = std::mem::take(&mut self.history.changed_gaps);
-        let gaps = self.history.gaps().iter().filter(|(name, _)| self.settings.captures(name));
-        let reasons: BTreeMap<_, _> = gaps.map(|(name, reason)| (name.to_string(), reason)).collect();
-
-        for table in &changed {
-            match reasons.get(table) {
-                Some(reason) => self.incremental.note_missing_rows(table, &format!("Table {table} {reason}.")),
-                None => self.context.warnings.resolve(WarningKind::SnapshotNeeded, table),
-            }
-        }
     }
 
     /// The servers describe a character of four bytes as `?`, and the binlog has only a label's number.

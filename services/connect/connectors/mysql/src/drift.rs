@@ -60,7 +60,7 @@ impl Drift {
 
         shared.history.define(&name, shown);
         if shared.settings.captures(&name) {
-            shared.ask_for_snapshot(&name, "was altered by DDL that the binlog lacks, so records may be wrong");
+            shared.repair(&name, "was altered by DDL that the binlog lacks, so records may be wrong");
         }
         Ok(Some(Change::Defined(name)))
     }

@@ -3,7 +3,7 @@
 //! Each table and each database has an offset of its own, which is committed with the records and written only when it
 //! changes. DDL that runs while the connector is stopped is therefore applied at its place in the binlog.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
@@ -17,9 +17,8 @@ pub struct History {
     unread: BTreeSet<TableName>,
     /// The unread tables whose topics have records, apart from the rows before the snapshot's cursor.
     with_records: BTreeSet<TableName>,
-    gaps: BTreeMap<TableName, String>,
-    /// The qualified names of the tables whose gaps have opened or closed since the warnings were updated.
-    pub changed_gaps: BTreeSet<String>,
+    /// The tables for which an earlier release has advised a snapshot, with the reasons.
+    pub stored_gaps: Vec<(TableName, String)>,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
@@ -31,7 +30,7 @@ pub struct History {
     pub has_searched: bool,
     /// The tables that are not captured, and whose definitions have been needed since the last DDL.
     sought: BTreeSet<TableName>,
-    /// Whether definitions or gaps have changed since the warnings were updated.
+    /// Whether definitions have changed since the warnings were updated.
     pub needs_report: bool,
 }
 
@@ -42,8 +41,7 @@ impl History {
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
             with_records: BTreeSet::new(),
-            gaps: BTreeMap::new(),
-            changed_gaps: BTreeSet::new(),
+            stored_gaps: Vec::new(),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
@@ -74,12 +72,8 @@ impl History {
                 self.excluded.insert(name.clone());
             }
             if let Some(reason) = offset.get("snapshot_needed").and_then(Value::as_str) {
-                if offset.contains_key("warned") {
-                    self.gaps.insert(name.clone(), reason.to_owned());
-                } else {
-                    // The release that wrote this offset stored no warnings.
-                    self.open_gap(&name, reason);
-                }
+                self.stored_gaps.push((name.clone(), reason.to_owned()));
+                self.changed_tables.insert(name.clone());
             }
             if let Some(definition) = nested(offset, "definition")? {
                 self.catalog.insert(name, definition);
@@ -97,29 +91,6 @@ impl History {
     /// The tables that the snapshot has not completed.
     pub fn unread(&self) -> &BTreeSet<TableName> {
         &self.unread
-    }
-
-    /// The tables that need a snapshot, with the reasons.
-    pub fn gaps(&self) -> &BTreeMap<TableName, String> {
-        &self.gaps
-    }
-
-    pub fn open_gap(&mut self, name: &TableName, reason: &str) {
-        self.changed_gaps.insert(name.to_string());
-        self.gaps.insert(name.clone(), reason.to_owned());
-        self.changed_tables.insert(name.clone());
-        self.needs_report = true;
-    }
-
-    pub fn close_gap(&mut self, qualified_name: &str) {
-        if let Some(name) = self.gaps.keys().find(|name| name.to_string() == qualified_name).cloned() {
-            self.gaps.remove(&name);
-            self.changed_tables.insert(name);
-        }
-
-        // A warning outlives its gap if the offsets are reset.
-        self.changed_gaps.insert(qualified_name.to_owned());
-        self.needs_report = true;
     }
 
     /// Compares the filters with those of the previous task. Returns the tables that they have gained.
@@ -240,7 +211,6 @@ impl History {
         }
         for name in vacated {
             self.mark_read(name);
-            self.close_gap(&name.to_string());
         }
         Ok(changes)
     }
@@ -264,10 +234,6 @@ impl History {
                 if !is_captured(&name) && self.catalog.table(&name).is_some() {
                     offset.insert("excluded".into(), true.into());
                 }
-            }
-            if let Some(reason) = self.gaps.get(&name) {
-                offset.insert("snapshot_needed".into(), reason.as_str().into());
-                offset.insert("warned".into(), true.into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());

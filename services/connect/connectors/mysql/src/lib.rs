@@ -34,6 +34,7 @@ mod table;
 mod table_changes;
 mod task;
 mod types;
+mod xa;
 
 use std::sync::Arc;
 

@@ -14,10 +14,11 @@ use crate::server::Server;
 use crate::settings::{Settings, SnapshotMode};
 use crate::snapshot::Overlay;
 use crate::table_changes::TableChanges;
+use crate::xa::XaCommits;
 
 /// MariaDB's flag for `explicit_defaults_for_timestamp` in a query event.
 const EXPLICIT_DEFAULTS_FLAG: u64 = 1 << 24;
-const LOCKING_KEY: &str = "snapshot.locking.mode";
+pub const LOCKING_KEY: &str = "snapshot.locking.mode";
 
 pub struct Shared {
     pub context: Context,
@@ -36,6 +37,8 @@ pub struct Shared {
     pub excluded_names: ExcludedNames,
     /// Present while the stream is on its way to a view that was taken without a lock.
     pub overlay: Option<Overlay>,
+    /// Empty on MySQL.
+    pub xa_commits: XaCommits,
 }
 
 impl Shared {
@@ -62,6 +65,7 @@ impl Shared {
             connection,
             history,
             overlay: None,
+            xa_commits: XaCommits::default(),
         })
     }
 

@@ -38,7 +38,7 @@ use crate::definitions;
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Position};
 use crate::schema::TableName;
-use crate::shared::Shared;
+use crate::shared::{LOCKING_KEY, Shared};
 use crate::table::Table;
 
 /// The rows of one query. A slice can end only between queries.
@@ -88,7 +88,7 @@ enum Method {
     Recount {
         pause: Duration,
     },
-    /// If the lock is not allowed, a warning takes its place.
+    /// If the lock is not allowed, a repair follows.
     Lock,
 }
 
@@ -137,6 +137,9 @@ impl Slice {
         let (connection, view) = view::open(shared, tables, frontier, method == Method::Lock).await?;
 
         let is_exact = view.committed.is_some() || shared.server.dialect.is_mariadb || shared.may_lock(frontier);
+        if !is_exact && shared.streams() {
+            handle_inexact_view(&tables[0], shared)?;
+        }
         shared.overlay = view.committed.map(|committed| match earlier_view {
             Some(View { committed: Some(start), position, .. }) => {
                 Overlay::new(start, view.tables, Some(Recount::new(position, committed)))
@@ -342,6 +345,20 @@ impl Method {
         }
         Self::Lock
     }
+}
+
+/// Has a table repaired whose view may miss or repeat a transaction. That needs a key, so without one it is better
+/// not to read the table yet, unless the operator has ruled out the lock.
+fn handle_inexact_view(name: &TableName, shared: &mut Shared) -> Result<()> {
+    let is_keyless = shared.history.catalog().table(name).is_some_and(|table| table.primary_key().is_empty());
+    if is_keyless && !shared.context.config.is_set(LOCKING_KEY) {
+        let cause =
+            format!("the snapshot of {name} needs a brief lock: the table has no key, and its writes do not pause");
+        return Err(Error::config(cause).with_remedy(format_args!("Set {LOCKING_KEY}=minimal, or pause the writes.")));
+    }
+
+    shared.repair(name, "was read while commits did not pause, and without a lock");
+    Ok(())
 }
 
 /// The table as the view has it. The history's definition is preferred if it agrees, for the ids of its columns.

@@ -24,29 +24,44 @@ pub struct Start {
     pub records: Vec<Record>,
 }
 
+/// How a start at the binlog's end gets the existing rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rows {
+    First,
+    /// By another initial snapshot.
+    Repeated,
+    Repaired,
+}
+
 impl Start {
     pub async fn decide(shared: &mut Shared, stored: Option<&Object>) -> Result<Self> {
         check(shared).await?;
-        let Some(stored) = stored else { return Self::afresh(shared, false).await };
+        let Some(stored) = stored else { return Self::afresh(shared, Rows::First).await };
+        let lost = match Self::resume(shared, stored).await {
+            Err(OpenError::Lost(lost)) => lost,
+            outcome => return Ok(outcome?),
+        };
 
-        let may_start_over = matches!(shared.settings.snapshot_mode, SnapshotMode::WhenNeeded | SnapshotMode::Always);
-        match Self::resume(shared, stored).await {
-            Err(OpenError::Lost(lost)) if may_start_over => {
-                shared.note_lost_binlog(lost);
-                Self::afresh(shared, true).await
+        if matches!(shared.settings.snapshot_mode, SnapshotMode::WhenNeeded | SnapshotMode::Always) {
+            let start = Self::afresh(shared, Rows::Repeated).await?;
+            // The snapshot does not remove the rows that were deleted meanwhile.
+            for name in shared.history.unread() {
+                shared.incremental.note_extra_rows(&name.to_string(), &lost.cause);
             }
-            Err(OpenError::Lost(lost)) => {
-                // The warnings outlive a reset of the offsets. Another server may be a replica that only lags.
-                if Offset::parse(stored)?.resume.binlog_server.as_deref() == Some(shared.server.identity()) {
-                    shared.note_lost_binlog(lost.clone());
-                }
-                Err(lost)
-            }
-            outcome => Ok(outcome?),
+            return Ok(start);
         }
+
+        // Another server may be a replica that only lags.
+        let offset = Offset::parse(stored)?;
+        let is_same_server = offset.resume.binlog_server.as_deref() == Some(shared.server.identity());
+        if !is_same_server || offset.snapshot.is_some() || shared.context.config.is_set("snapshot.mode") {
+            return Err(lost);
+        }
+        shared.incremental.note_lost_changes(&lost.cause);
+        Self::afresh(shared, Rows::Repaired).await
     }
 
-    async fn afresh(shared: &mut Shared, is_repeat: bool) -> Result<Self> {
+    async fn afresh(shared: &mut Shared, rows: Rows) -> Result<Self> {
         let mut offset = Offset { resume: first_checkpoint(shared).await?, ..Offset::default() };
         shared.history.clear();
         let statements = definitions::adopt(shared, &offset.resume).await?;
@@ -59,8 +74,8 @@ impl Start {
             }
         }
 
-        if wants_rows(shared) {
-            offset.snapshot = Some(begin_snapshot(shared, is_repeat).await?);
+        if rows != Rows::Repaired && wants_rows(shared) {
+            offset.snapshot = Some(begin_snapshot(shared, rows == Rows::Repeated).await?);
         }
         let stream = if shared.streams() { Some(Stream::open(shared, &offset).await?) } else { None };
         Ok(Self { offset, stream, records })
@@ -130,7 +145,6 @@ async fn begin_snapshot(shared: &mut Shared, is_repeat: bool) -> Result<Progress
     for name in shared.list_tables().await? {
         if shared.settings.snapshots(&name) {
             shared.history.mark_unread(&name);
-            shared.history.close_gap(&name.to_string());
         }
     }
     Ok(Progress::new(is_repeat || !shared.streams()))

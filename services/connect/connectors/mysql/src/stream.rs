@@ -9,7 +9,7 @@ mod tables;
 mod time_zone;
 mod transaction;
 
-use highwater_connect_api::{Error, Result, WarningKind};
+use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::{Batch, now_ns};
 use tokio::time::Instant;
 
@@ -208,7 +208,13 @@ impl Stream {
         Ok(None)
     }
 
-    fn handle_end(&mut self, outcome: Outcome, shared: &Shared, offset: &mut Offset, batch: &mut Batch) -> Result<()> {
+    fn handle_end(
+        &mut self,
+        outcome: Outcome,
+        shared: &mut Shared,
+        offset: &mut Offset,
+        batch: &mut Batch,
+    ) -> Result<()> {
         let Transaction { id, gtid, time_us, tally, .. } = self.transaction.take().ok_or_else(outside_transaction)?;
         match outcome {
             Outcome::RolledBack if tally.has_rows() => {
@@ -218,19 +224,17 @@ impl Stream {
             }
             Outcome::Committed | Outcome::RolledBack => {}
             Outcome::Prepared(xid) => {
+                shared.xa_commits.note_prepare(&xid);
                 offset.prepared.insert(xid, offset.resume.clone());
             }
             Outcome::Resolved { xid, is_committed } => {
                 if offset.prepared.remove(&xid).is_none() && is_committed {
-                    let message = format_args!(
-                        "The XA transaction {xid} was prepared before the connector's first start, so its changes may \
-                         be missing. Run `highwater connect snapshot --replace` for its tables, and acknowledge this \
-                         warning."
-                    );
-                    shared.context.warnings.raise(WarningKind::LostInput, &xid, message);
+                    let reason = format!("the XA transaction {xid} was prepared before the connector's first start");
+                    shared.incremental.note_lost_changes(&reason);
                 }
-                if is_committed && tally.has_rows() {
-                    maybe_warn_of_early_commit(shared, offset);
+                if is_committed && tally.has_rows() && shared.server.dialect.is_mariadb {
+                    shared.xa_commits.note_commit(xid);
+                    repair_unread(&tally, shared);
                 }
             }
         }
@@ -294,14 +298,12 @@ impl Emitter<'_> {
     }
 }
 
-/// MariaDB logs `XA COMMIT` before the rows become visible, so a view at a later position may still lack them.
-fn maybe_warn_of_early_commit(shared: &Shared, offset: &Offset) {
-    let is_reading = offset.snapshot.is_some() || shared.incremental.watermark().is_some();
-    if shared.server.dialect.is_mariadb && is_reading {
-        let message = "An XA transaction has committed during a snapshot, which on MariaDB can miss its changes. Run \
-            `highwater connect snapshot --replace` for its tables while XA writers are paused, and acknowledge this \
-            warning.";
-        shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, "XA", message);
+/// The view that the first snapshot reads a table in may lack an [XA commit](crate::xa) that the stream has passed.
+fn repair_unread(tally: &transaction::Tally, shared: &mut Shared) {
+    let unread = shared.history.unread().iter();
+    let written: Vec<_> = unread.filter(|name| tally.has_rows_of(&name.to_string())).cloned().collect();
+    for name in &written {
+        shared.repair(name, "was written by an XA transaction that its snapshot may lack");
     }
 }
 

@@ -48,6 +48,8 @@ impl Capture {
             shared.note_excluded_names(name);
         }
 
+        shared.repair_stored_gaps();
+
         let stored = offsets.get(&shared.settings.common.partition());
         let Start { offset, stream, records } = Start::decide(&mut shared, stored).await?;
         if stored.is_none() || offset.snapshot.as_ref().is_none_or(Progress::is_repeat) || !shared.streams() {
@@ -155,16 +157,25 @@ impl Capture {
             return Ok(false);
         }
 
+        if self.lacks_definition_for_chunk() {
+            self.adopt_definitions().await?;
+        }
+
         let frontier = self.frontier();
         self.chunks.maybe_read(&mut self.shared, &frontier).await?;
         let watermark = self.shared.incremental.watermark().cloned();
         let stop = self.read_stream(watermark.as_ref(), batch).await?;
-        if stop == Stop::Target
-            && let Some(table) = self.shared.incremental.release(batch)?
-        {
-            self.shared.history.close_gap(&table);
+        if stop == Stop::Target {
+            self.shared.incremental.release(batch)?;
         }
         Ok(stop == Stop::Full)
+    }
+
+    /// After DDL that was not followed, a repair may come before any row that would have the definition read.
+    fn lacks_definition_for_chunk(&self) -> bool {
+        let Shared { incremental, history, .. } = &self.shared;
+        let Some(request) = incremental.next_chunk().filter(|_| !history.has_searched) else { return false };
+        !history.catalog().tables().any(|(name, _)| name.to_string() == request.table)
     }
 
     async fn read_stream(&mut self, target: Option<&Position>, batch: &mut Batch) -> Result<Stop> {

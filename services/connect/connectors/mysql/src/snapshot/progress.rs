@@ -64,7 +64,7 @@ impl Progress {
         }
         let Some(cursor) = &self.cursor else {
             if !table.has_record_key() && shared.history.has_records(&table.name) {
-                warn_of_duplicates(&table.name, shared);
+                note_duplicates(&table.name, shared);
             }
             return;
         };
@@ -79,7 +79,7 @@ impl Progress {
     }
 
     /// Moves the cursor back to the start of its table.
-    pub fn start_over(&mut self, table: &Table, shared: &Shared) {
+    pub fn start_over(&mut self, table: &Table, shared: &mut Shared) {
         let name = &table.name;
         let has_gained_key = self.checksum().is_some() && !table.primary_key.is_empty();
         if table.has_record_key() && !has_gained_key {
@@ -89,7 +89,7 @@ impl Progress {
             );
             shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &table.qualified_name, message);
         } else {
-            warn_of_duplicates(name, shared);
+            note_duplicates(name, shared);
         }
 
         let checksum = table.primary_key.is_empty().then(Checksum::default);
@@ -142,10 +142,6 @@ impl Progress {
     }
 }
 
-fn warn_of_duplicates(table: &TableName, shared: &Shared) {
-    let message = format!(
-        "The snapshot sends rows of {table} again, and without a key its copies may keep duplicate or outdated rows. \
-         Give the table a primary key, run `highwater connect snapshot --replace` for it, and acknowledge this warning."
-    );
-    shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("duplicates in {table}"), message);
+fn note_duplicates(table: &TableName, shared: &mut Shared) {
+    shared.incremental.note_extra_rows(&table.to_string(), "its snapshot has sent rows without a key again");
 }

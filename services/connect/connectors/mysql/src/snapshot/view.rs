@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use highwater_connect_api::{Error, Result, WarningKind};
+use highwater_connect_api::{Error, Result};
 use tokio::time::{Instant, sleep};
 
 use crate::connection::{Connection, DENIED, LOCKED, literal, malformed, quote_table};
@@ -124,7 +124,6 @@ async fn begin_exact<'a>(
             lock_out_writers(guard, &tables[0]).await?;
         } else {
             // The stream stays behind this view, so a commit in progress is repeated rather than missed.
-            warn_of_inexact_view(&tables[0], shared);
             return begin_plain(shared, reader, guard, tables, frontier).await;
         }
     }
@@ -133,15 +132,6 @@ async fn begin_exact<'a>(
     let position = server.end(guard).await?;
     lock_out_ddl(reader, tables).await?;
     Ok(View { tables, position, committed })
-}
-
-fn warn_of_inexact_view(table: &TableName, shared: &Shared) {
-    let message = format!(
-        "The snapshot of {table} may miss or repeat a transaction: commits do not pause, and \
-         the configuration forbids a lock, which snapshot.locking.mode=minimal allows. Run `highwater connect \
-         snapshot --replace` for the table, which needs a primary key, and acknowledge this warning."
-    );
-    shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("snapshot of {table}"), message);
 }
 
 /// A recent checkpoint that includes `frontier` and of which all is visible, if the server gives proof of one.

@@ -94,7 +94,7 @@ impl Emitter<'_> {
 
         match change {
             Change::Truncated(name) => self.truncate(name)?,
-            Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has had rows changed by DDL"),
+            Change::RowsChanged(name) => self.note_changed_rows(name, "has had rows changed by DDL"),
             Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
             Change::Renamed { from, to } => {
                 // An online migration replaces a table with a copy that has the same rows.
@@ -104,7 +104,7 @@ impl Emitter<'_> {
                 let last_change = all.iter().rfind(|other| tables_of(other).contains(&to));
                 let is_temporary = matches!(last_change, Some(Change::Renamed { from, .. }) if from == to);
                 if !is_migration && !is_temporary && !self.shared.history.unread().contains(to) {
-                    self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
+                    self.shared.repair(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
             // `DROP TABLE IF EXISTS` is logged for a missing table too.
@@ -134,17 +134,27 @@ impl Emitter<'_> {
         Ok(())
     }
 
+    fn note_changed_rows(&mut self, name: &TableName, reason: &str) {
+        if self.needs_repair(name) {
+            self.shared.repair(name, reason);
+        }
+    }
+
     fn note_removed_rows(&mut self, name: &TableName, reason: &str) {
-        let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
-        if self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table) {
+        if self.needs_repair(name) {
             self.shared.incremental.note_extra_rows(&name.to_string(), reason);
         }
     }
 
+    /// Whether a change without records leaves copies wrong that anybody keeps.
+    fn needs_repair(&self, name: &TableName) -> bool {
+        let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
+        self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table)
+    }
+
     /// Passes a change between DDL that was not followed and further DDL. The server no longer has that definition.
     pub(super) fn skip_undefined_change(&mut self, name: &TableName) {
-        self.shared.ask_for_snapshot(name, "has had changes that were skipped, because DDL left its columns unknown");
-        self.note_removed_rows(name, "changes were skipped after DDL that was not understood");
+        self.note_changed_rows(name, "has had changes that were skipped, because DDL left its columns unknown");
     }
 
     /// The names of a dropped table are kept only for the column lists.
@@ -169,7 +179,7 @@ impl Emitter<'_> {
         let target = written_table(&statement.sql, &session(&self.shared.server, statement));
         if let Some(name) = target.as_ref().filter(|name| self.holds_checksums(name)) {
             if self.shared.settings.captures(name) {
-                self.shared.ask_for_snapshot(name, "was written by pt-table-checksum, which logs no rows");
+                self.shared.repair(name, "was written by pt-table-checksum, which logs no rows");
             }
             return Ok(());
         }
@@ -199,7 +209,7 @@ impl Emitter<'_> {
         if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
                 view, a trigger or a function is missing. Use binlog_format=ROW in all sessions. If there was such \
-                a change, run `highwater connect snapshot --replace` for its table. Then acknowledge this warning.";
+                a change, run `highwater connect snapshot --repair` for its table. Then acknowledge this warning.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())

@@ -63,6 +63,10 @@ impl Tally {
         !self.read.rows.is_empty()
     }
 
+    pub fn has_rows_of(&self, table: &str) -> bool {
+        self.read.rows.contains_key(table)
+    }
+
     /// What this task and its predecessors have sent.
     pub fn sent(&self) -> Sent {
         let mut sent = self.earlier.clone();
