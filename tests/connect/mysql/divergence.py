@@ -157,11 +157,17 @@ def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
 
 
 def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
-    it.fill("items", [1])
+    keyless = "CREATE TABLE log (id int, n int)"
+    it.sql(keyless, "INSERT INTO log VALUES (1, 0)", "INSERT INTO items VALUES (1, 0)")
     it.start()
     it.catch_up()
-    it.sql("DROP TABLE items", ITEMS, "INSERT INTO items VALUES (2, 0)")
-    it.expect_equal("items")
+    it.sql("DROP TABLE items, log")
+    it.expect_equal()
+    assert it.copy("items") == it.copy("log") == [(1, 0)]
+
+    with it.stopped():
+        it.sql(ITEMS, keyless, "INSERT INTO items VALUES (2, 0)")
+    it.expect_equal("items", "log")
 
     with it.stopped():
         it.sql("TRUNCATE items", "INSERT INTO items VALUES (3, 0)")

@@ -3,13 +3,16 @@
 //! Each table and each database has an offset of its own, which is committed with the records and written only when it
 //! changes. DDL that runs while the connector is stopped is therefore applied at its place in the binlog.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
 
 use crate::offset::nested;
 use crate::schema::{Catalog, Change, ForeignKey, Session, TableDefinition, TableName};
+
+/// Bounds the offsets where an application keeps dropping tables with new names.
+const DEPARTED_MAX: usize = 10_000;
 
 pub struct History {
     prefix: String,
@@ -19,6 +22,8 @@ pub struct History {
     with_records: BTreeSet<TableName>,
     /// The tables for which an earlier release has advised a snapshot, with the reasons.
     pub stored_gaps: Vec<(TableName, String)>,
+    /// The tables that are gone while their copies have rows, numbered in the order in which they went.
+    departed: BTreeMap<TableName, u64>,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
@@ -42,6 +47,7 @@ impl History {
             unread: BTreeSet::new(),
             with_records: BTreeSet::new(),
             stored_gaps: Vec::new(),
+            departed: BTreeMap::new(),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
@@ -75,6 +81,9 @@ impl History {
                 self.stored_gaps.push((name.clone(), reason.to_owned()));
                 self.changed_tables.insert(name.clone());
             }
+            if let Some(number) = offset.get("departed").and_then(Value::as_u64) {
+                self.departed.insert(name.clone(), number);
+            }
             if let Some(definition) = nested(offset, "definition")? {
                 self.catalog.insert(name, definition);
             }
@@ -91,6 +100,28 @@ impl History {
     /// The tables that the snapshot has not completed.
     pub fn unread(&self) -> &BTreeSet<TableName> {
         &self.unread
+    }
+
+    /// Notes that a table is dropped or renamed, so that a successor's copies can be repaired.
+    pub fn note_departure(&mut self, name: &TableName) {
+        let number = self.departed.values().max().map_or(0, |last| last.saturating_add(1));
+        self.departed.insert(name.clone(), number);
+        self.changed_tables.insert(name.clone());
+
+        if self.departed.len() > DEPARTED_MAX
+            && let Some((oldest, _)) = self.departed.iter().min_by_key(|(_, number)| **number)
+        {
+            self.take_departure(&oldest.clone());
+        }
+    }
+
+    /// Returns whether an earlier table has had this name, and forgets that.
+    pub fn take_departure(&mut self, name: &TableName) -> bool {
+        let has_departed = self.departed.remove(name).is_some();
+        if has_departed {
+            self.changed_tables.insert(name.clone());
+        }
+        has_departed
     }
 
     /// Compares the filters with those of the previous task. Returns the tables that they have gained.
@@ -234,6 +265,9 @@ impl History {
                 if !is_captured(&name) && self.catalog.table(&name).is_some() {
                     offset.insert("excluded".into(), true.into());
                 }
+            }
+            if let Some(number) = self.departed.get(&name) {
+                offset.insert("departed".into(), (*number).into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());

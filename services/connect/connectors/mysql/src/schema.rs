@@ -84,7 +84,7 @@ impl Catalog {
         self.last_known(name).is_some_and(|table| table.validity == Validity::Outdated)
     }
 
-    fn exists(&self, name: &TableName) -> bool {
+    pub fn exists(&self, name: &TableName) -> bool {
         self.last_known(name).is_some_and(|table| table.validity != Validity::Dropped)
     }
 

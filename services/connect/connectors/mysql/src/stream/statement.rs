@@ -86,7 +86,7 @@ impl Emitter<'_> {
         if let Change::Renamed { from, .. } = change
             && !is_migrated(from, all)
         {
-            self.note_removed_rows(from, "it was renamed");
+            self.note_departure(from);
         }
         if !tables_of(change).first().is_some_and(|name| self.shared.settings.captures(name)) {
             return Ok(());
@@ -95,8 +95,12 @@ impl Emitter<'_> {
         match change {
             Change::Truncated(name) => self.truncate(name)?,
             Change::RowsChanged(name) => self.note_changed_rows(name, "has had rows changed by DDL"),
+            Change::RowsRemoved(name) if all.contains(&Change::Dropped(name.clone())) => self.note_departure(name),
             Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
+            Change::Defined(name) | Change::Unknown(name) => self.maybe_succeed(name),
             Change::Renamed { from, to } => {
+                self.shared.history.take_departure(to);
+
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
                 let is_set_aside = is_migrated(from, all) && is_migration_leftover(&to.table);
@@ -107,11 +111,7 @@ impl Emitter<'_> {
                     self.shared.repair(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            // `DROP TABLE IF EXISTS` is logged for a missing table too.
-            Change::Dropped(name) if all.contains(&Change::RowsRemoved(name.clone())) => {
-                self.note_removed_rows(name, &format!("{name} was dropped"));
-            }
-            Change::Dropped(_) | Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
+            Change::Dropped(_) | Change::Database(_) => {}
         }
         Ok(())
     }
@@ -132,6 +132,29 @@ impl Emitter<'_> {
         let table = Table::new(name, definition, self.shared)?;
         self.send(&table, "t", [None, None], header);
         Ok(())
+    }
+
+    /// Copies keep the rows of a table that is gone, until another one gets its name.
+    fn note_departure(&mut self, name: &TableName) {
+        if self.needs_repair(name) {
+            self.shared.history.note_departure(name);
+        }
+    }
+
+    /// Removes the rows of an earlier table with this name from the copies of a new one.
+    fn maybe_succeed(&mut self, name: &TableName) {
+        let catalog = self.shared.history.catalog();
+        let is_keyless = catalog.table(name).is_some_and(|table| table.primary_key().is_empty());
+        if !catalog.exists(name) || !self.shared.history.take_departure(name) {
+            return;
+        }
+
+        // A repair needs a key, but for a table that is still empty a truncation does the same.
+        if is_keyless {
+            self.shared.incremental.note_truncation(&name.to_string(), self.batch.records.len());
+        } else {
+            self.note_removed_rows(name, "an earlier table has had its name");
+        }
     }
 
     fn note_changed_rows(&mut self, name: &TableName, reason: &str) {
