@@ -28,13 +28,14 @@ def a_snapshot_that_an_earlier_release_has_advised_is_taken(it):
 def ddl_restarts_a_running_snapshot(it):
     it.fill("items", range(300))
     it.sql("CREATE TABLE signals (id serial, type text, data text)")
-    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2,
-              "signal.data.collection": f"{it.name}.signals"})
+    keys = {"snapshot.mode": "no_data", "signal.data.collection": f"{it.name}.signals"}
+    it.start(keys | {"incremental.snapshot.chunk.size": 2})
     signal = "INSERT INTO signals (type, data) VALUES ('{}-snapshot', '{}')".format
     it.sql(signal("execute", '{"data-collections": [".*items"]}'), "DO SLEEP(0.3)", signal("pause", ""))
     it.catch_up()
     assert 0 < len(it.events()) < 300, "the table must be partly read"
 
+    it.put(keys)
     it.sql("ALTER TABLE items ADD twice int AS (id * 2) STORED", signal("resume", ""))
     it.expect_equal("items")
 
