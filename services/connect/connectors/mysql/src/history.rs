@@ -9,7 +9,10 @@ use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
 
 use crate::offset::nested;
-use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
+use crate::schema::{Catalog, Change, ForeignKey, Session, TableDefinition, TableName};
+
+/// Bounds the offsets where an application keeps dropping tables with new names.
+const DEPARTED_MAX: usize = 10_000;
 
 pub struct History {
     prefix: String,
@@ -17,23 +20,22 @@ pub struct History {
     unread: BTreeSet<TableName>,
     /// The unread tables whose topics have records, apart from the rows before the snapshot's cursor.
     with_records: BTreeSet<TableName>,
-    gaps: BTreeMap<TableName, String>,
-    /// The qualified names of the tables whose gaps have opened or closed since the warnings were updated.
-    pub changed_gaps: BTreeSet<String>,
-    /// The captured tables that foreign keys change without an event in the binlog.
-    cascading: BTreeSet<TableName>,
+    /// The tables for which an earlier release has advised a snapshot, with the reasons.
+    pub stored_gaps: Vec<(TableName, String)>,
+    /// The tables that are gone while their copies have rows, numbered in the order in which they went.
+    departed: BTreeMap<TableName, u64>,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
     changed_tables: BTreeSet<TableName>,
     changed_databases: BTreeSet<String>,
-    /// The tables whose foreign keys are to be checked for cascades.
-    pub unchecked: BTreeSet<TableName>,
     /// Grows with each change of a definition in this task.
     pub version: u64,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
-    /// Whether definitions or gaps have changed since the warnings were updated.
+    /// The tables that are not captured, and whose definitions have been needed since the last DDL.
+    sought: BTreeSet<TableName>,
+    /// Whether definitions have changed since the warnings were updated.
     pub needs_report: bool,
 }
 
@@ -44,15 +46,14 @@ impl History {
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
             with_records: BTreeSet::new(),
-            gaps: BTreeMap::new(),
-            changed_gaps: BTreeSet::new(),
-            cascading: BTreeSet::new(),
+            stored_gaps: Vec::new(),
+            departed: BTreeMap::new(),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
-            unchecked: BTreeSet::new(),
             version: 0,
             has_searched: false,
+            sought: BTreeSet::new(),
             needs_report: true,
         }
     }
@@ -77,18 +78,13 @@ impl History {
                 self.excluded.insert(name.clone());
             }
             if let Some(reason) = offset.get("snapshot_needed").and_then(Value::as_str) {
-                if offset.contains_key("warned") {
-                    self.gaps.insert(name.clone(), reason.to_owned());
-                } else {
-                    // The release that wrote this offset stored no warnings.
-                    self.open_gap(&name, reason);
-                }
+                self.stored_gaps.push((name.clone(), reason.to_owned()));
+                self.changed_tables.insert(name.clone());
             }
-            if offset.contains_key("cascading") {
-                self.cascading.insert(name.clone());
+            if let Some(number) = offset.get("departed").and_then(Value::as_u64) {
+                self.departed.insert(name.clone(), number);
             }
             if let Some(definition) = nested(offset, "definition")? {
-                self.unchecked.insert(name.clone());
                 self.catalog.insert(name, definition);
             }
         } else if let Some(charset) = offset.get("charset").and_then(Value::as_str) {
@@ -106,40 +102,26 @@ impl History {
         &self.unread
     }
 
-    /// The tables that need a snapshot, with the reasons.
-    pub fn gaps(&self) -> &BTreeMap<TableName, String> {
-        &self.gaps
-    }
-
-    pub fn open_gap(&mut self, name: &TableName, reason: &str) {
-        self.changed_gaps.insert(name.to_string());
-        self.gaps.insert(name.clone(), reason.to_owned());
+    /// Notes that a table is dropped or renamed, so that a successor's copies can be repaired.
+    pub fn note_departure(&mut self, name: &TableName) {
+        let number = self.departed.values().max().map_or(0, |last| last.saturating_add(1));
+        self.departed.insert(name.clone(), number);
         self.changed_tables.insert(name.clone());
-        self.needs_report = true;
-    }
 
-    pub fn close_gap(&mut self, qualified_name: &str) {
-        if let Some(name) = self.gaps.keys().find(|name| name.to_string() == qualified_name).cloned() {
-            self.gaps.remove(&name);
-            self.changed_tables.insert(name);
+        if self.departed.len() > DEPARTED_MAX
+            && let Some((oldest, _)) = self.departed.iter().min_by_key(|(_, number)| **number)
+        {
+            self.take_departure(&oldest.clone());
         }
-
-        // A warning outlives its gap if the offsets are reset.
-        self.changed_gaps.insert(qualified_name.to_owned());
-        self.needs_report = true;
     }
 
-    pub fn cascading(&self) -> &BTreeSet<TableName> {
-        &self.cascading
-    }
-
-    /// Returns whether that is a change.
-    pub fn set_cascading(&mut self, name: &TableName, is_cascading: bool) -> bool {
-        let is_changed = if is_cascading { self.cascading.insert(name.clone()) } else { self.cascading.remove(name) };
-        if is_changed {
+    /// Returns whether an earlier table has had this name, and forgets that.
+    pub fn take_departure(&mut self, name: &TableName) -> bool {
+        let has_departed = self.departed.remove(name).is_some();
+        if has_departed {
             self.changed_tables.insert(name.clone());
         }
-        is_changed
+        has_departed
     }
 
     /// Compares the filters with those of the previous task. Returns the tables that they have gained.
@@ -158,6 +140,15 @@ impl History {
         self.catalog.clear();
     }
 
+    /// Returns whether the server has to be asked for a definition. It is asked once between two DDL statements.
+    pub fn seek(&mut self, name: &TableName) -> bool {
+        self.catalog.table(name).is_none() && self.sought.insert(name.clone())
+    }
+
+    pub fn sought(&self) -> &BTreeSet<TableName> {
+        &self.sought
+    }
+
     /// Takes a definition from the server.
     pub fn define(&mut self, name: &TableName, shown: TableDefinition) {
         self.set_table(name, self.catalog.with_lineage(name, shown));
@@ -166,9 +157,14 @@ impl History {
     pub fn set_table(&mut self, name: &TableName, definition: TableDefinition) {
         self.catalog.set_table(name.clone(), definition);
         self.version += 1;
-        self.unchecked.insert(name.clone());
         self.needs_report = true;
         self.changed_tables.insert(name.clone());
+    }
+
+    pub fn add_foreign_keys(&mut self, name: &TableName, keys: &[ForeignKey]) {
+        if self.catalog.add_foreign_keys(name, keys) {
+            self.changed_tables.insert(name.clone());
+        }
     }
 
     pub fn forget(&mut self, name: &TableName) {
@@ -219,14 +215,15 @@ impl History {
         for change in &changes {
             self.version += 1;
             self.has_searched = false;
+            self.sought.clear();
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
-            self.unchecked.extend(tables_of(change).into_iter().cloned());
             match change {
                 Change::Renamed { from, to } => {
                     if self.unread.contains(from) {
                         self.mark_unread(to);
                     }
+                    self.changed_tables.extend(self.catalog.children(to).cloned());
                     vacated.insert(from);
                     vacated.remove(to);
                 }
@@ -245,7 +242,6 @@ impl History {
         }
         for name in vacated {
             self.mark_read(name);
-            self.close_gap(&name.to_string());
         }
         Ok(changes)
     }
@@ -270,12 +266,8 @@ impl History {
                     offset.insert("excluded".into(), true.into());
                 }
             }
-            if let Some(reason) = self.gaps.get(&name) {
-                offset.insert("snapshot_needed".into(), reason.as_str().into());
-                offset.insert("warned".into(), true.into());
-            }
-            if self.cascading.contains(&name) {
-                offset.insert("cascading".into(), true.into());
+            if let Some(number) = self.departed.get(&name) {
+                offset.insert("departed".into(), (*number).into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());

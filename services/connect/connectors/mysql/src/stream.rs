@@ -9,14 +9,16 @@ mod tables;
 mod time_zone;
 mod transaction;
 
-use highwater_connect_api::{Error, Result, WarningKind};
+use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::{Batch, now_ns};
 use tokio::time::Instant;
 
-use self::tables::Tables;
+use self::tables::{Map, Tables};
 use self::transaction::Transaction;
-use crate::binlog::{Binlog, Content, OpenError, Outcome, Stamp, Step};
+use crate::binlog::{Binlog, Content, OpenError, Operation, Outcome, Rows, Stamp, Step};
+use crate::cascades::Cascades;
 use crate::connection::malformed;
+use crate::definitions;
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Offset, Position};
 use crate::schema::{Change, TableName};
@@ -30,6 +32,7 @@ const SKIP_REMEDY: &str = "To go on without these changes, set errors.tolerance=
 pub struct Stream {
     binlog: Binlog,
     tables: Tables,
+    cascades: Cascades,
     transaction: Option<Transaction>,
     includes_queries: bool,
     /// The time of the last transaction.
@@ -49,6 +52,7 @@ pub enum Stop {
 /// What the records of one event are built from, and where they go.
 struct Emitter<'a> {
     shared: &'a mut Shared,
+    cascades: &'a mut Cascades,
     batch: &'a mut Batch,
     snapshot: Option<&'a mut Progress>,
     tally: &'a mut transaction::Tally,
@@ -61,6 +65,7 @@ impl Stream {
         Ok(Self {
             binlog: Binlog::resume(shared, offset).await?,
             tables: Tables::default(),
+            cascades: Cascades::default(),
             transaction: None,
             includes_queries: shared.context.config.boolean("include.query"),
             time_us: None,
@@ -166,14 +171,33 @@ impl Stream {
             ..Provenance::default()
         };
         let snapshot = offset.snapshot.as_mut();
-        let mut emitter = Emitter { shared, batch, snapshot, tally: &mut transaction.tally, id: &transaction.id, at };
+        let mut emitter = Emitter {
+            shared,
+            cascades: &mut self.cascades,
+            batch,
+            snapshot,
+            tally: &mut transaction.tally,
+            id: &transaction.id,
+            at,
+        };
 
         match content {
             Content::TableMap(body) => return self.tables.handle_map(body, emitter.shared),
-            Content::Rows(rows) => emitter.handle_rows(&rows, self.tables.binding(rows.table_id)?)?,
+            Content::Rows(rows) => {
+                let map = self.tables.map(rows.table_id)?;
+                if rows.may_cascade && !emitter.follow_cascades(&rows, map).await? {
+                    return Ok(Some(Stop::Undefined));
+                }
+                emitter.handle_rows(&rows, map)?;
+            }
             Content::RowsQuery(sql) => transaction.query = self.includes_queries.then_some(sql),
             Content::Statement(statement) => {
-                let changes = emitter.handle_statement(&statement)?;
+                let model = definitions::model_of(&statement, emitter.shared);
+                if model.is_some_and(|model| emitter.shared.history.seek(&model)) {
+                    return Ok(Some(Stop::Undefined));
+                }
+
+                let changes = emitter.handle_statement(&statement).await?;
                 self.tables.forget(&changes);
                 if !changes.is_empty() {
                     Box::pin(time_zone::convert_defaults(&statement, emitter.shared)).await?;
@@ -184,7 +208,13 @@ impl Stream {
         Ok(None)
     }
 
-    fn handle_end(&mut self, outcome: Outcome, shared: &Shared, offset: &mut Offset, batch: &mut Batch) -> Result<()> {
+    fn handle_end(
+        &mut self,
+        outcome: Outcome,
+        shared: &mut Shared,
+        offset: &mut Offset,
+        batch: &mut Batch,
+    ) -> Result<()> {
         let Transaction { id, gtid, time_us, tally, .. } = self.transaction.take().ok_or_else(outside_transaction)?;
         match outcome {
             Outcome::RolledBack if tally.has_rows() => {
@@ -194,19 +224,17 @@ impl Stream {
             }
             Outcome::Committed | Outcome::RolledBack => {}
             Outcome::Prepared(xid) => {
+                shared.xa_commits.note_prepare(&xid);
                 offset.prepared.insert(xid, offset.resume.clone());
             }
             Outcome::Resolved { xid, is_committed } => {
                 if offset.prepared.remove(&xid).is_none() && is_committed {
-                    let message = format_args!(
-                        "The XA transaction {xid} was prepared before the connector's first start, so its changes may \
-                         be missing. Run `highwater connect snapshot --replace` for its tables, and acknowledge this \
-                         warning."
-                    );
-                    shared.context.warnings.raise(WarningKind::LostInput, &xid, message);
+                    let reason = format!("the XA transaction {xid} was prepared before the connector's first start");
+                    shared.incremental.note_lost_changes(&reason);
                 }
-                if is_committed && tally.has_rows() {
-                    maybe_warn_of_early_commit(shared, offset);
+                if is_committed && tally.has_rows() && shared.server.dialect.is_mariadb {
+                    shared.xa_commits.note_commit(xid);
+                    repair_unread(&tally, shared);
                 }
             }
         }
@@ -241,6 +269,18 @@ impl Stream {
 }
 
 impl Emitter<'_> {
+    /// Repairs what foreign keys may have done with these rows. Returns false if the table's definition is needed first.
+    async fn follow_cascades(&mut self, rows: &Rows, map: &Map) -> Result<bool> {
+        self.cascades.update(self.shared).await?;
+        let compares_columns = rows.operation == Operation::Update && self.cascades.watches_updates(&map.name);
+        if compares_columns && self.shared.history.seek(&map.name) {
+            return Ok(false);
+        }
+
+        self.cascades.handle_rows(&map.name, &map.body, rows, self.snapshot.as_deref(), self.shared);
+        Ok(true)
+    }
+
     /// Notes for the snapshot that a table has changed in a way that no row images describe.
     fn note_unknown_change(&mut self, table: &TableName) {
         let name = table.to_string();
@@ -258,14 +298,12 @@ impl Emitter<'_> {
     }
 }
 
-/// MariaDB logs `XA COMMIT` before the rows become visible, so a view at a later position may still lack them.
-fn maybe_warn_of_early_commit(shared: &Shared, offset: &Offset) {
-    let is_reading = offset.snapshot.is_some() || shared.incremental.watermark().is_some();
-    if shared.server.dialect.is_mariadb && is_reading {
-        let message = "An XA transaction has committed during a snapshot, which on MariaDB can miss its changes. Run \
-            `highwater connect snapshot --replace` for its tables while XA writers are paused, and acknowledge this \
-            warning.";
-        shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, "XA", message);
+/// The view that the first snapshot reads a table in may lack an [XA commit](crate::xa) that the stream has passed.
+fn repair_unread(tally: &transaction::Tally, shared: &mut Shared) {
+    let unread = shared.history.unread().iter();
+    let written: Vec<_> = unread.filter(|name| tally.has_rows_of(&name.to_string())).cloned().collect();
+    for name in &written {
+        shared.repair(name, "was written by an XA transaction that its snapshot may lack");
     }
 }
 

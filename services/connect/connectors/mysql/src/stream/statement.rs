@@ -4,6 +4,7 @@ use highwater_connect_api::{Error, Result, WarningKind};
 
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::Statement;
+use crate::cascades::Effect;
 use crate::ddl::written_table;
 use crate::history::tables_of;
 use crate::online_migration::{is_ghost, is_migration_leftover};
@@ -18,7 +19,7 @@ const WRITING_VERBS: [&str; 8] = ["insert", "update", "delete", "replace", "load
 
 impl Emitter<'_> {
     /// Returns how the statement has changed the definitions.
-    pub fn handle_statement(&mut self, statement: &Statement) -> Result<Vec<Change>> {
+    pub async fn handle_statement(&mut self, statement: &Statement) -> Result<Vec<Change>> {
         if !self.tally.count_statement() {
             return Ok(Vec::new());
         }
@@ -27,7 +28,7 @@ impl Emitter<'_> {
         let sql = String::from_utf8_lossy(&statement.sql);
         let lowercase = sql.to_lowercase();
         if changes.is_empty() {
-            self.check_for_writes(&lowercase, statement)?;
+            self.check_for_writes(&lowercase, statement).await?;
         }
 
         let is_creation =
@@ -85,7 +86,7 @@ impl Emitter<'_> {
         if let Change::Renamed { from, .. } = change
             && !is_migrated(from, all)
         {
-            self.note_removed_rows(from, "it was renamed");
+            self.note_departure(from);
         }
         if !tables_of(change).first().is_some_and(|name| self.shared.settings.captures(name)) {
             return Ok(());
@@ -93,9 +94,13 @@ impl Emitter<'_> {
 
         match change {
             Change::Truncated(name) => self.truncate(name)?,
-            Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has had rows changed by DDL"),
+            Change::RowsChanged(name) => self.note_changed_rows(name, "has had rows changed by DDL"),
+            Change::RowsRemoved(name) if all.contains(&Change::Dropped(name.clone())) => self.note_departure(name),
             Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
+            Change::Defined(name) | Change::Unknown(name) => self.maybe_succeed(name),
             Change::Renamed { from, to } => {
+                self.shared.history.take_departure(to);
+
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
                 let is_set_aside = is_migrated(from, all) && is_migration_leftover(&to.table);
@@ -103,14 +108,10 @@ impl Emitter<'_> {
                 let last_change = all.iter().rfind(|other| tables_of(other).contains(&to));
                 let is_temporary = matches!(last_change, Some(Change::Renamed { from, .. }) if from == to);
                 if !is_migration && !is_temporary && !self.shared.history.unread().contains(to) {
-                    self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
+                    self.shared.repair(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            // `DROP TABLE IF EXISTS` is logged for a missing table too.
-            Change::Dropped(name) if all.contains(&Change::RowsRemoved(name.clone())) => {
-                self.note_removed_rows(name, &format!("{name} was dropped"));
-            }
-            Change::Dropped(_) | Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
+            Change::Dropped(_) | Change::Database(_) => {}
         }
         Ok(())
     }
@@ -133,17 +134,50 @@ impl Emitter<'_> {
         Ok(())
     }
 
+    /// Copies keep the rows of a table that is gone, until another one gets its name.
+    fn note_departure(&mut self, name: &TableName) {
+        if self.needs_repair(name) {
+            self.shared.history.note_departure(name);
+        }
+    }
+
+    /// Removes the rows of an earlier table with this name from the copies of a new one.
+    fn maybe_succeed(&mut self, name: &TableName) {
+        let catalog = self.shared.history.catalog();
+        let is_keyless = catalog.table(name).is_some_and(|table| table.primary_key().is_empty());
+        if !catalog.exists(name) || !self.shared.history.take_departure(name) {
+            return;
+        }
+
+        // A repair needs a key, but for a table that is still empty a truncation does the same.
+        if is_keyless {
+            self.shared.incremental.note_truncation(&name.to_string(), self.batch.records.len());
+        } else {
+            self.note_removed_rows(name, "an earlier table has had its name");
+        }
+    }
+
+    fn note_changed_rows(&mut self, name: &TableName, reason: &str) {
+        if self.needs_repair(name) {
+            self.shared.repair(name, reason);
+        }
+    }
+
     fn note_removed_rows(&mut self, name: &TableName, reason: &str) {
-        let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
-        if self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table) {
+        if self.needs_repair(name) {
             self.shared.incremental.note_extra_rows(&name.to_string(), reason);
         }
     }
 
+    /// Whether a change without records leaves copies wrong that anybody keeps.
+    fn needs_repair(&self, name: &TableName) -> bool {
+        let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
+        self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table)
+    }
+
     /// Passes a change between DDL that was not followed and further DDL. The server no longer has that definition.
     pub(super) fn skip_undefined_change(&mut self, name: &TableName) {
-        self.shared.ask_for_snapshot(name, "has had changes that were skipped, because DDL left its columns unknown");
-        self.note_removed_rows(name, "changes were skipped after DDL that was not understood");
+        self.note_changed_rows(name, "has had changes that were skipped, because DDL left its columns unknown");
     }
 
     /// The names of a dropped table are kept only for the column lists.
@@ -160,7 +194,7 @@ impl Emitter<'_> {
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.
-    fn check_for_writes(&mut self, sql: &str, statement: &Statement) -> Result<()> {
+    async fn check_for_writes(&mut self, sql: &str, statement: &Statement) -> Result<()> {
         if !WRITING_VERBS.contains(&verb(sql)) {
             return Ok(());
         }
@@ -168,9 +202,15 @@ impl Emitter<'_> {
         let target = written_table(&statement.sql, &session(&self.shared.server, statement));
         if let Some(name) = target.as_ref().filter(|name| self.holds_checksums(name)) {
             if self.shared.settings.captures(name) {
-                self.shared.ask_for_snapshot(name, "was written by pt-table-checksum, which logs no rows");
+                self.shared.repair(name, "was written by pt-table-checksum, which logs no rows");
             }
             return Ok(());
+        }
+
+        let only_inserts = verb(sql) == "insert" && !mentions(sql, "update");
+        if let Some(parent) = target.as_ref().filter(|_| !only_inserts) {
+            self.cascades.update(self.shared).await?;
+            self.cascades.handle_effect(parent, Effect::Any, self.snapshot.as_deref(), self.shared);
         }
 
         let database = statement.database.as_str();
@@ -192,7 +232,7 @@ impl Emitter<'_> {
         if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
                 view, a trigger or a function is missing. Use binlog_format=ROW in all sessions. If there was such \
-                a change, run `highwater connect snapshot --replace` for its table. Then acknowledge this warning.";
+                a change, run `highwater connect snapshot --repair` for its table. Then acknowledge this warning.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())
