@@ -44,10 +44,6 @@ use self::topic::SignalTopic;
 use crate::snapshot::Bound;
 use crate::{Batch, Common};
 
-/// What to do if a part of the source's log is lost, and the tables are not known.
-pub const LOST_LOG_REMEDY: &str = "Copies keep the rows that were deleted meanwhile. Run `highwater connect snapshot \
-    CONNECTOR '.*' --repair`, and acknowledge this warning.";
-
 /// The rows of a table's first chunk. Chunks grow from there, since the size of the rows is unknown.
 const CHUNK_ROWS_FIRST: usize = 256;
 const CHUNK_ROWS_MAX: usize = 16_384;
