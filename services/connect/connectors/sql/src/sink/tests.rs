@@ -56,9 +56,9 @@ fn run(pairs: &[(&str, &str)], records: &[Record]) -> Result<Vec<String>> {
 }
 
 #[test]
-fn a_nul_is_replaced_only_for_postgres() {
+fn a_nul_reaches_the_server_unchanged() {
     let records = [record(1, r#"{"v":"a\u0000"}"#)];
-    assert_eq!(run(&[], &records).unwrap(), ["INSERT INTO t (v) VALUES ('a\u{fffd}')"]);
+    assert_eq!(run(&[], &records).unwrap(), [r"INSERT INTO t (v) VALUES (E'a\x00')"]);
     assert_eq!(run(&[MYSQL], &records).unwrap(), ["INSERT INTO t (v) VALUES (_utf8mb4 X'6100')"]);
 }
 
