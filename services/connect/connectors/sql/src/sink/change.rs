@@ -107,7 +107,8 @@ impl<'a> Change<'a> {
 
         let value = Datum::of(&record.value).branch();
         let op = value.field("op").and_then(Datum::text);
-        let (event, key) = if !settings.deletes && (value.is_null() || op == Some("d")) {
+        let is_delete = op == Some("d") || (value.is_null() && settings.tombstones_name_rows(&record.topic));
+        let (event, key) = if is_delete && !settings.deletes {
             ("a delete", "delete.enabled")
         } else if op == Some("t") && settings.follows_repairs() && !repair::is_announced(record) {
             ("a truncation", "truncate.enabled")
@@ -179,10 +180,8 @@ impl<'a> Event<'a> {
     fn new(record: &'a Record, settings: &Settings) -> Option<Self> {
         let value = Datum::of(&record.value).branch();
         if value.is_null() {
-            // Where a tombstone cannot tell its table or its key, the delete event before it has done so.
-            let is_complete = settings.key_mode != KeyMode::Value && !settings.needs_source(&record.topic);
             let delete = Self { action: Action::Delete, row: None, source: None };
-            return (settings.deletes && is_complete).then_some(delete);
+            return (settings.deletes && settings.tombstones_name_rows(&record.topic)).then_some(delete);
         }
 
         // A plain row may have fields called `source` and `op`, so an envelope needs the fields of its operation too.

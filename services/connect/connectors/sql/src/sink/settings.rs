@@ -287,8 +287,13 @@ impl Settings {
         self.exclusive_tables.iter().any(|entry| entry == "*" || *entry == name)
     }
 
+    /// Whether a tombstone tells its table and its key. Where it does not, the delete event before it has done so.
+    pub fn tombstones_name_rows(&self, topic: &str) -> bool {
+        self.key_mode != KeyMode::Value && !self.needs_source(topic)
+    }
+
     /// Whether the table of a topic's records depends on their envelopes.
-    pub fn needs_source(&self, topic: &str) -> bool {
+    fn needs_source(&self, topic: &str) -> bool {
         self.format_of(topic).0.iter().flatten().any(|piece| matches!(piece, Piece::Source(_)))
     }
 
