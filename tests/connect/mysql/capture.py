@@ -17,6 +17,10 @@ WORKER = {"key.converter.schemas.enable": "false", "value.converter.schemas.enab
 ITEMS = "CREATE TABLE items (id int PRIMARY KEY, n int)"
 
 
+def is_incremental(event: dict) -> bool:
+    return event["source"]["snapshot"] == "incremental"
+
+
 class Capture:
     def __init__(self, name, stack, server, broker, worker):
         self.name = name
@@ -80,10 +84,11 @@ class Capture:
         self.sql(f"INSERT INTO marks VALUES ({self.marks})")
         self.wait("mark", lambda: {"id": self.marks} in [event["after"] for event in self.events("marks")])
 
-    def expect(self, changes):
+    def expect(self, changes, with_repairs=True):
         """Compares the topic of `items` with operations and ids, as in "r1 c2"."""
         self.catch_up()
-        found = [f"{event['op']}{(event['after'] or event['before'] or {'id': ''})['id']}" for event in self.events()]
+        events = [event for event in self.events() if with_repairs or not is_incremental(event)]
+        found = [f"{event['op']}{(event['after'] or event['before'] or {'id': ''})['id']}" for event in events]
         assert found == changes.split(), found
 
     def expect_exact_history(self, table: str = "items") -> None:
@@ -107,6 +112,29 @@ class Capture:
                 assert rows.get(after["id"]) is None, event
                 rows[after["id"]] = after["n"]
         assert {id: n for id, n in rows.items() if n is not None} == dict(self.sql(f"SELECT id, n FROM {table}"))
+
+    def copy(self, table: str) -> list[tuple]:
+        """The rows of a copy that stores a table's topic by key, and applies the notice of its last repair."""
+        topic = f"{self.name}.{self.name}.{table}"
+        notices = [json.loads(message.value()) for message in consume(self.bootstrap, "__connect-repairs")
+                   if message.key() == topic.encode()]
+        begin = sum(notices[-1]["begins"]) if notices else 0
+        rows = {message.key(): json.loads(message.value())["after"] for message in consume(self.bootstrap, topic)
+                if message.value() and message.offset() >= begin}
+        return sorted((tuple(row.values()) for row in rows.values() if row), key=repr)
+
+    def expect_equal(self, *tables: str, columns: str = "*") -> None:
+        """Waits until the repairs have ended, and have left the copies equal to their tables."""
+        self.catch_up()
+        for table in tables:
+            rows = sorted(self.sql(f"SELECT {columns} FROM {table}"), key=repr)
+            self.wait(f"{rows[:20]} in {table}", lambda table=table, rows=rows: self.copy(table) == rows)
+        self.wait("end of the repairs", lambda: "snapshot_needed" not in self.status())
+        assert "lost_input" not in self.status(), self.status()
+
+    def repairs(self, table: str) -> list[dict]:
+        """The events that repairs and incremental snapshots have sent."""
+        return [event for event in self.events(table) if is_incremental(event)]
 
     def wait_for_cursor(self, table: str) -> None:
         self.wait(f"cursor in {table}", lambda: f'"{table}"' in self.offset().get("snapshot_progress", ""))

@@ -1,75 +1,69 @@
-"""A topic never stops mirroring its table in silence."""
-
-import os
-import subprocess
+"""A topic mirrors its table, if necessary after a repair, or else the task stops."""
 
 from capture import ITEMS, Capture
 from servers import consume
-from snapshot import request_snapshot
 
 
-def expect_gaps(it, *tables):
-    def gaps():
-        warnings = [warning for task in it.worker.status(it.name)["tasks"] for warning in task.get("warnings", [])]
-        return [warning["message"].split()[1] for warning in warnings if warning["kind"] == "snapshot_needed"]
-
-    it.catch_up()
-    it.wait(f"gaps in {tables}", lambda: gaps() == [f"{it.name}.{table}" for table in tables])
-
-
-def acknowledge(it: Capture) -> None:
-    subprocess.run([os.environ["HIGHWATER"] + "-connect", "acknowledge", "--url", it.worker.url, it.name],
-                   check=True, stdout=subprocess.DEVNULL)
-
-
-def a_gap_stays_until_its_table_is_read(it):
-    it.sql("CREATE TABLE other LIKE items")
+def ddl_that_changes_rows_is_repaired(it):
+    it.fill("items", [1, 2])
     it.start()
     it.catch_up()
-    it.sql(*(f"ALTER TABLE {table} ADD twice int AS (id * 2) STORED" for table in ("items", "other")))
-    expect_gaps(it, "items", "other")
-    request_snapshot(it, f"{it.name}.items")
-    expect_gaps(it, "other")
+    it.sql("ALTER TABLE items ADD twice int AS (id * 2) STORED")
+    it.expect_equal("items")
 
 
-def a_gap_restarts_a_running_snapshot(it):
+def a_snapshot_that_an_earlier_release_has_advised_is_taken(it):
+    it.fill("items", [1])
+    it.start({"snapshot.mode": "no_data"})
+    it.catch_up()
+    with it.stopped():
+        offsets = it.worker.call("GET", f"{it.path}/offsets")["offsets"]
+        [entry] = [entry for entry in offsets if entry["partition"].get("table") == "items"]
+        entry["offset"] |= {"snapshot_needed": "has had rows changed by DDL", "warned": True}
+        it.worker.call("PATCH", f"{it.path}/offsets", {"offsets": [entry]})
+    it.expect_equal("items")
+    assert "snapshot_needed" not in str(it.worker.call("GET", f"{it.path}/offsets"))
+
+
+def ddl_restarts_a_running_snapshot(it):
     it.fill("items", range(300))
     it.sql("CREATE TABLE signals (id serial, type text, data text)")
-    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2,
-              "signal.data.collection": f"{it.name}.signals"})
+    keys = {"snapshot.mode": "no_data", "signal.data.collection": f"{it.name}.signals"}
+    it.start(keys | {"incremental.snapshot.chunk.size": 2})
     signal = "INSERT INTO signals (type, data) VALUES ('{}-snapshot', '{}')".format
     it.sql(signal("execute", '{"data-collections": [".*items"]}'), "DO SLEEP(0.3)", signal("pause", ""))
     it.catch_up()
     assert 0 < len(it.events()) < 300, "the table must be partly read"
 
+    it.put(keys)
     it.sql("ALTER TABLE items ADD twice int AS (id * 2) STORED", signal("resume", ""))
-    it.wait("all rows", lambda: sum("twice" in event["after"] for event in it.events()) == 300)
-    expect_gaps(it)
+    it.expect_equal("items")
 
 
-def a_table_that_is_granted_or_included_later_has_a_gap(it):
+def a_table_that_is_granted_or_included_later_is_read(it):
     user = "narrow@'127.0.0.1'"
     it.sql("CREATE TABLE hidden LIKE items", f"CREATE USER {user} IDENTIFIED BY 'secret'",
            f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}",
            f"GRANT SELECT ON items TO {user}", f"GRANT SELECT ON marks TO {user}")
+    for table in ("hidden", "items"):
+        it.fill(table, [1])
     it.start({"database.user": "narrow", "table.include.list": ".*marks,.*hidden"})
     it.expect_status(".*hidden in table.include.list matches no table")
-    expect_gaps(it)
+    it.catch_up()
     with it.stopped():
         it.sql(f"GRANT SELECT ON hidden TO {user}", "CREATE TABLE fresh LIKE items", f"GRANT SELECT ON fresh TO {user}")
         it.put({"database.user": "narrow"})
-    expect_gaps(it, "hidden", "items")
+    it.expect_equal("hidden", "items")
 
 
-def shared_topics_and_kept_rows_raise_warnings(it):
+def a_shared_topic_raises_a_warning(it):
     it.start()
-    it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items", "TRUNCATE items")
-    it.expect_status("share the topic", "items was truncated")
+    it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items")
+    it.expect_status("share the topic")
     it.catch_up()
     with it.stopped():
         it.sql("DROP TABLE `订单`")
-    expect_gaps(it, "items")
-    it.expect_status("订单 was dropped")
+    it.catch_up()
     it.wait("one table per topic", lambda: "share the topic" not in it.status())
 
 
@@ -103,6 +97,24 @@ def columns_with_one_field_name_fail(it):
     assert messages[0].key() is None, "a unique column with nulls is no key"
 
 
+def a_key_that_could_merge_rows_is_an_error(it):
+    keys = {"times": ("datetime(6)", "'2020-01-01 00:00:00.001'", "'2020-01-01 00:00:00.001001'"),
+            "sums": ("decimal(30)", 10**25, 10**25 + 1),
+            "signs": ("varchar(1) CHARACTER SET cp932", "x'81e0'", "x'8790'")}
+    for table, (kind, exact, _) in keys.items():
+        it.sql(f"CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)", f"INSERT INTO {table} VALUES ({exact}, 1)")
+    it.start({"time.precision.mode": "connect", "decimal.handling.mode": "double"})
+    it.catch_up()
+
+    remedies = {"times": {"decimal.handling.mode": "double"}, "sums": {}, "signs": {"errors.tolerance": "all"}}
+    for table, (_, _, rounded) in keys.items():
+        it.sql(f"INSERT INTO {table} VALUES ({rounded}, 2)")
+        it.expect_status("FAILED", f"{table}.id", "could merge rows")
+        it.put(remedies[table])
+        it.catch_up()
+    assert [[event["after"]["n"] for event in it.events(table)] for table in keys] == [[1, 2], [1, 2], [1]]
+
+
 def a_request_without_a_stream_is_rejected(it):
     request = '{"type": "execute-snapshot", "data": {"data-collections": [".*"]}}'
     it.start({"snapshot.mode": "initial_only", "signal.request.1": request})
@@ -117,7 +129,7 @@ def gtids_that_are_used_again_fail(it):
         it.sql("DO SLEEP(1)", reset)
 
     reset_binlog()
-    it.start()
+    it.start({"snapshot.mode": "initial"})
     it.catch_up()
     with it.stopped():
         reset_binlog()
@@ -126,7 +138,7 @@ def gtids_that_are_used_again_fail(it):
     it.expect_status("FAILED", "reset or restored")
     it.put({"snapshot.mode": "when_needed"})
     it.wait("rows", it.events)
-    it.expect("r1")
+    it.expect("r1", with_repairs=False)
 
 
 def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
@@ -142,58 +154,33 @@ def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
                "UPDATE archive SET m = 1")
     it.catch_up()
     for table in ("_items_gho", "_goods_new", "goods", "archive"):
-        assert [event["after"] for event in it.events(table)] == [{"id": 1}], table
+        assert {str(event["after"]) for event in it.events(table)} == {str({"id": 1})}, table
 
 
-def a_warning_of_extra_rows_lasts_until_it_is_acknowledged(it):
-    warning = f"Copies of {it.name}.items may keep rows"
-    it.fill("items", [1])
+def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
+    keyless = "CREATE TABLE log (id int, n int)"
+    it.sql(keyless, "INSERT INTO log VALUES (1, 0)", "INSERT INTO items VALUES (1, 0)")
     it.start()
     it.catch_up()
-    it.sql("DROP TABLE items", ITEMS, "INSERT INTO items VALUES (2, 0)")
-    it.catch_up()
+    it.sql("DROP TABLE items, log")
+    it.expect_equal()
+    assert it.copy("items") == it.copy("log") == [(1, 0)]
+
     with it.stopped():
-        pass
-    it.catch_up()
-    it.expect_status(warning)
-    request_snapshot(it, f"{it.name}.items")
-    it.wait("snapshot", lambda: len(it.events()) == 3)
-    it.expect_status(warning)
+        it.sql(ITEMS, keyless, "INSERT INTO items VALUES (2, 0)")
+    it.expect_equal("items", "log")
 
-    acknowledge(it)
     with it.stopped():
-        it.sql("TRUNCATE marks")
-    it.expect_status(f"Copies of {it.name}.marks may keep rows")
-    assert warning not in it.status()
-
-    it.expect_status("snapshot_needed")
-    acknowledge(it)
-    with it.stopped():
-        it.sql("TRUNCATE items")
-    expect_gaps(it, "items")
-
-
-def a_cascade_is_captured_or_named(it):
-    it.sql("CREATE TABLE parents (id int PRIMARY KEY) SELECT 0 AS id",
-           "ALTER TABLE items ADD CONSTRAINT parent FOREIGN KEY (n) REFERENCES parents (id) ON DELETE CASCADE")
-    it.fill("items", [1])
-    it.start()
-    it.catch_up()
-    if it.sql("SHOW VARIABLES LIKE 'innodb_native_foreign_keys'"):
-        it.sql("DELETE FROM parents")
-        it.expect("r1 d1")
-    else:
-        it.expect_status(f"foreign keys change in {it.name}.items.")
-        it.sql("ALTER TABLE items DROP FOREIGN KEY parent")
-        it.expect_status(f"{it.name}.items --replace")
-    it.wait("no warning", lambda: "foreign keys" not in it.status())
+        it.sql("TRUNCATE items", "INSERT INTO items VALUES (3, 0)")
+    it.expect_equal("items")
 
 
 CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
-          a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
-          a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
+          ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,
+          ddl_restarts_a_running_snapshot,
+          a_table_that_is_granted_or_included_later_is_read, a_shared_topic_raises_a_warning,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
           an_excluded_column_stays_hidden_in_copies_and_renamed_tables,
-          a_warning_of_extra_rows_lasts_until_it_is_acknowledged,
-          a_cascade_is_captured_or_named]
+          copies_lose_the_rows_of_a_table_that_is_emptied,
+          a_key_that_could_merge_rows_is_an_error]

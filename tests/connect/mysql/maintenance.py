@@ -1,9 +1,8 @@
-"""Restores, and DDL that is unknown or unlogged, leave the topics right or raise a warning."""
+"""Restores, and DDL that is unknown or unlogged, leave the topics right, if necessary after a repair."""
 
 import subprocess
 
 from capture import Capture
-from snapshot import request_snapshot
 
 # Both servers take an exponent right after the point, which the connector's parser does not know.
 UNKNOWN_CLAUSE = "weight double DEFAULT 1.e3"
@@ -31,11 +30,11 @@ def a_restore_from_a_dump_stops_and_reveals_nothing(it: Capture) -> None:
     with it.stopped():
         run_client(it, "mariadb", script=dump)
         it.fill("items", [3])
-    it.expect("r1 r2 c1 c2 c3")
+    it.expect("r1 r2 c1 c2 c3", with_repairs=False)
+    it.expect_equal("items", columns="id")
+    it.expect_equal("parts")
     assert all(list(event["after"]) == ["id"] for event in it.events())
     assert not it.events("everything")
-    it.expect_exact_history("parts")
-    it.expect_lasting(f"Copies of {it.name}.items may keep rows")
 
 
 def a_backup_table_and_a_reset_reveal_nothing(it: Capture) -> None:
@@ -93,37 +92,58 @@ def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
                "INSERT INTO brief VALUES ()", "DROP TABLE brief")
     it.expect_status("FAILED", "cannot understand")
     it.put(keys)
-    it.expect("c1 c3")
-    it.expect_lasting(f"Table {it.name}.items ")
+    it.expect("c1 c3", with_repairs=False)
+    it.expect_equal("items", columns="id, k")
+    assert {tuple(event["after"]) for event in it.events()[1:]} == {("id", "k")}
 
-    request_snapshot(it, f"{it.name}.items")
-    it.wait("snapshot", lambda: len(it.events()) == 5)
-    assert [list(event["after"]) for event in it.events()] == [["id"]] + 4 * [["id", "k"]]
+
+def unknown_ddl_is_repaired_without_a_further_write(it: Capture) -> None:
+    it.fill("items", [1])
+    it.start()
+    it.catch_up()
+    it.sql(f"ALTER TABLE items ADD {UNKNOWN_CLAUSE}")
+    it.expect_equal("items")
+    assert it.worker.status(it.name)["tasks"][0]["failures"] == 0
 
 
 def unlogged_ddl_is_noticed(it: Capture) -> None:
-    it.sql("ALTER TABLE items ADD state enum('on', 'off')")
+    it.sql("ALTER TABLE items ADD state enum('on', 'off')", "INSERT INTO items VALUES (0, 7, 'off')")
     it.start({"column.exclude.list": f"{it.name}.items.n"})
     it.catch_up()
     with it.stopped():
         it.sql("SET sql_log_bin = 0", "ALTER TABLE items MODIFY state enum('off', 'on'), CHANGE n plain int")
-    it.expect_lasting("DDL that the binlog lacks")
+    it.wait("a repair", lambda: it.repairs("items"))
 
     it.sql("INSERT INTO items VALUES (1, 7, 'on')")
     it.catch_up()
-    assert [event["after"] for event in it.events()] == [{"id": 1, "state": "on"}]
+    assert [event["after"] for event in it.events()] == 2 * [{"id": 0, "state": "off"}] + [{"id": 1, "state": "on"}]
     it.expect_status("items.plain is left out")
 
 
-def a_changed_date_has_a_warning(it: Capture) -> None:
-    it.sql("CREATE TABLE days (id int PRIMARY KEY, zero date, early date, fine date)", "SET sql_mode = ''",
-           "INSERT INTO days VALUES (1, '0000-00-00', NULL, '2020-01-01')")
+def an_early_year_is_kept_and_a_zero_date_is_an_error(it: Capture) -> None:
+    """0001-01-01 became 2001-01-01, and a zero date null or 1970-01-01."""
+    def days() -> list[int | None]:
+        it.catch_up()
+        return [event["after"]["day"] for event in it.events("days")]
+
+    def insert(id: int, day: str) -> None:
+        it.sql("SET sql_mode = ''", f"INSERT INTO days VALUES ({id}, '{day}')")
+
+    it.sql("CREATE TABLE days (id int PRIMARY KEY, day date)")
+    insert(1, "0001-01-01")
     it.start()
-    it.catch_up()
-    it.sql("INSERT INTO days VALUES (2, NULL, '0001-01-01', NULL)")
-    it.expect_lasting("days.early")
-    it.expect_status("days.zero")
-    assert "days.fine" not in it.status()
+    assert days() == [-719_162]
+
+    insert(2, "0000-00-00")
+    it.expect_status("FAILED", "days.day", "zero.date.handling.mode=substitute")
+    it.put({"zero.date.handling.mode": "substitute"})
+    assert days() == [-719_162, None]
+
+    with it.stopped():
+        it.put({"errors.tolerance": "all", "enable.time.adjuster": True})
+    insert(3, "2024-00-10")
+    insert(4, "0070-01-02")
+    assert days() == [-719_162, None, 1]
 
 
 def a_default_is_read_in_the_zone_of_its_session(it: Capture) -> None:
@@ -148,7 +168,7 @@ def reset(it: Capture) -> None:
 
 def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
     reset(it)
-    it.start()
+    it.start({"snapshot.mode": "initial"})
     it.catch_up()
     with it.stopped():
         purge(it)
@@ -164,24 +184,22 @@ def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
     it.expect_status("FAILED", "reset or restored")
 
 
-def a_lost_binlog_has_a_warning_after_new_offsets(it: Capture) -> None:
-    """Copies kept the deleted rows, under a clean status."""
+def a_lost_binlog_is_repaired(it: Capture) -> None:
     it.fill("items", [1, 2])
     it.start()
     it.catch_up()
-    with it.stopped():
-        it.sql("DELETE FROM items WHERE id = 2")
-        purge(it)
-    it.expect_status("FAILED", "does not continue")
-
-    with it.stopped():
-        it.worker.call("DELETE", f"{it.path}/offsets")
-    it.wait("the new snapshot", lambda: len(it.events()) == 3)
-    assert f"{it.name}.items --replace" in it.status()
+    for id, lose in enumerate([purge, reset], 1):
+        with it.stopped():
+            it.sql(f"DELETE FROM items WHERE id = {id}", f"ALTER TABLE items ADD c{id} int",
+                   f"INSERT INTO items (id) VALUES ({id + 2})")
+            lose(it)
+        it.wait("the new row", lambda id=id: any(event["after"]["id"] == id + 2 for event in it.events()))
+        it.expect_equal("items")
 
 
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
-          unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
+          unlogged_ddl_is_noticed, an_early_year_is_kept_and_a_zero_date_is_an_error,
+          a_default_is_read_in_the_zone_of_its_session, unknown_ddl_is_repaired_without_a_further_write,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
-          a_lost_binlog_has_a_warning_after_new_offsets, an_unrecognized_copy_has_one_warning,
+          a_lost_binlog_is_repaired, an_unrecognized_copy_has_one_warning,
           a_copy_that_renames_an_excluded_column_has_a_warning]

@@ -13,13 +13,18 @@ from servers import JavaWorker, Worker, consume, wait_for_messages
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
 COMMON = {"plugin.name": "pgoutput", "skipped.operations": "none", "key.converter": JSON, "value.converter": JSON,
-          "value.converter.replace.null.with.default": False, "extended.headers.enabled": False}
+          "value.converter.replace.null.with.default": False, "extended.headers.enabled": False,
+          "include.unknown.datatypes": False}
 MODES = {
     "usual": {},
     "texts": {"decimal.handling.mode": "string", "interval.handling.mode": "string", "binary.handling.mode": "hex",
               "hstore.handling.mode": "map", "include.unknown.datatypes": True, "provide.transaction.metadata": True},
     "plain": {"decimal.handling.mode": "double", "time.precision.mode": "connect", "tombstones.on.delete": False,
               "column.exclude.list": r"public\.every\.a_.*", "message.key.columns": "public.without_key:a"},
+    "isostring": {"time.precision.mode": "isostring"},
+    # The first column has the year 1, which is out of range. Debezium fails at a delete that lacks the others.
+    "nanoseconds": {"time.precision.mode": "nanoseconds",
+                    "column.exclude.list": "public.every.ts,public.required.(day|d_ts)"},
 }
 TOPICS = ["public.every", "public.required", "public.Wide_Key", "public.with_before", "public.without_key", "message",
           "transaction"]

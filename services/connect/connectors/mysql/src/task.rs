@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use highwater_connect_api::{
-    Context, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourceOffsets, WarningKind,
+    Context, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourceOffsets, WarningKind, repair,
 };
 use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
 
-use crate::cascades;
 use crate::chunks::Chunks;
 use crate::definitions;
 use crate::drift::Drift;
@@ -49,6 +48,8 @@ impl Capture {
             shared.note_excluded_names(name);
         }
 
+        shared.repair_stored_gaps();
+
         let stored = offsets.get(&shared.settings.common.partition());
         let Start { offset, stream, records } = Start::decide(&mut shared, stored).await?;
         if stored.is_none() || offset.snapshot.as_ref().is_none_or(Progress::is_repeat) || !shared.streams() {
@@ -80,6 +81,7 @@ impl Capture {
         let mut batch = Batch::new(Instant::now() + POLL_WAIT);
         batch.records = std::mem::take(&mut self.first_records);
         self.handle_signals().await?;
+        self.shared.incremental.advance()?;
         let has_more = if self.offset.snapshot.is_some() {
             self.read_snapshot(&mut batch).await?
         } else {
@@ -87,7 +89,6 @@ impl Capture {
         };
         self.maybe_add_heartbeat(&mut batch).await?;
         self.maybe_check_definitions().await?;
-        cascades::maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
         if self.offset.snapshot.is_none() {
@@ -156,16 +157,25 @@ impl Capture {
             return Ok(false);
         }
 
+        if self.lacks_definition_for_chunk() {
+            self.adopt_definitions().await?;
+        }
+
         let frontier = self.frontier();
         self.chunks.maybe_read(&mut self.shared, &frontier).await?;
         let watermark = self.shared.incremental.watermark().cloned();
         let stop = self.read_stream(watermark.as_ref(), batch).await?;
-        if stop == Stop::Target
-            && let Some(table) = self.shared.incremental.release(batch)?
-        {
-            self.shared.history.close_gap(&table);
+        if stop == Stop::Target {
+            self.shared.incremental.release(batch)?;
         }
         Ok(stop == Stop::Full)
+    }
+
+    /// After DDL that was not followed, a repair may come before any row that would have the definition read.
+    fn lacks_definition_for_chunk(&self) -> bool {
+        let Shared { incremental, history, .. } = &self.shared;
+        let Some(request) = incremental.next_chunk().filter(|_| !history.has_searched) else { return false };
+        !history.catalog().tables().any(|(name, _)| name.to_string() == request.table)
     }
 
     async fn read_stream(&mut self, target: Option<&Position>, batch: &mut Batch) -> Result<Stop> {
@@ -237,5 +247,9 @@ impl Capture {
 impl Source for Capture {
     fn poll(&mut self) -> Pending<'_, Result<SourceBatch>> {
         Box::pin(self.next_batch())
+    }
+
+    fn take_repair_steps(&mut self) -> Vec<repair::Step> {
+        self.shared.incremental.take_repair_steps()
     }
 }

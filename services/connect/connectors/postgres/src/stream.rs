@@ -98,7 +98,15 @@ impl Stream {
                 return Ok(Stop::View);
             }
 
-            let Some(message) = self.next(batch).await? else { return Ok(Stop::Idle) };
+            let received = self.next(batch).await;
+            if self.replication.input.lacks_publication {
+                // The rest of the transaction will not follow.
+                offset.partial = None;
+                offset.is_unpublished = true;
+                return Ok(Stop::Idle);
+            }
+
+            let Some(message) = received? else { return Ok(Stop::Idle) };
             batch.bytes += message.len();
             match Event::parse(&message)? {
                 Event::Begin(begin) if view.is_some_and(|view| !view.includes(&begin)) => {
@@ -210,7 +218,7 @@ impl Stream {
         // Only the check is needed: the call fails if one publication would reveal what the other hides.
         shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
 
-        let description = Description::read(&mut shared.connection, relation).await?;
+        let description = Description::read(&mut shared.connection, &shared.settings, relation).await?;
         self.tables.insert(relation.oid, Some(Table::new(relation, description, shared)));
         Ok(())
     }

@@ -1,0 +1,107 @@
+"""The source sends each row, and sends it as it is, or else waits or stops."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+from harness import wait_for
+from setting import SOURCE, Setting
+
+
+def start(it: Setting, table: str, keys: dict[str, object] | None = None) -> None:
+    """A connector for one table, with nothing but defaults."""
+    it.worker.put(table, {"connector.class": SOURCE, "mode": "incrementing", "table.whitelist": table,
+                          "poll.interval.ms": 200} | it.login | (keys or {}))
+
+
+def a_value_that_its_field_cannot_hold_is_an_error(it: Setting) -> None:
+    """Such a date was sent as null."""
+    it.sql("CREATE TABLE days (id int PRIMARY KEY, note text, day date)")
+    odd = it.either("infinity", "0000-00-00")
+    it.sql(f"INSERT INTO days VALUES (1, 'corrected', '{odd}')")
+    start(it, "days")
+    it.expect_failure("days", "the column day", odd)
+
+    it.sql("UPDATE days SET day = '1970-01-02'")
+    it.sql(f"INSERT INTO days VALUES (2, 'skipped', '{odd}'), (3, 'last', NULL)")
+    start(it, "days", {"errors.tolerance": "all", "batch.max.rows": 1})
+    assert [(row["id"], row["day"]) for row in it.read_until("days", "last")] == [(1, 1), (3, None)]
+
+
+def microseconds_are_dropped_only_on_request(it: Setting) -> None:
+    it.sql(f"CREATE TABLE moments (id int PRIMARY KEY, note text, at {it.either('timestamp', 'datetime')}(6))")
+    it.sql("INSERT INTO moments VALUES (1, 'whole', '1970-01-01 00:00:01.001')")
+    start(it, "moments")
+    it.read_until("moments", "whole")
+
+    it.sql("INSERT INTO moments VALUES (2, 'last', '1970-01-01 00:00:02.002002')")
+    it.expect_failure("moments", "the column at", "timestamp.granularity")
+    start(it, "moments", {"timestamp.granularity": "connect_logical"})
+    assert [row["at"] for row in it.read_until("moments", "last")] == [1001, 2002]
+
+
+def expect_late_row(it: Setting, table: str) -> None:
+    it.sql(f"INSERT INTO {table} (note) VALUES ('last')")
+    notes = [row["note"] for row in it.read_until(table, "last")]
+    assert notes == ["first", "late", "prompt", "last"], notes
+
+
+def wait_until_held_back(it: Setting, table: str) -> None:
+    """Without a wait, the source reads the prompt row instead."""
+    def has_decided() -> bool:
+        lag_ms = it.worker.status(table)["tasks"][0].get("lag", {}).get("ms") or 0
+        return lag_ms > 3000 or len(it.read(table)) > 1
+    wait_for("lag in the status", has_decided)
+
+
+def a_statement_that_has_not_written_yet_is_awaited(it: Setting) -> None:
+    """MariaDB lists no transaction for it, although it has read the clock."""
+    if it.is_postgres:
+        return
+    it.create_events("slow")
+    it.sql("INSERT INTO slow (note) VALUES ('first')")
+    it.source("slow", {"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "slow"})
+    it.read_until("slow", "first")
+
+    with ThreadPoolExecutor() as pool, it.session() as holder:
+        holder.query("DO GET_LOCK('slow', 0)")
+        late = pool.submit(it.sql, "INSERT INTO slow (note) VALUES (IF(GET_LOCK('slow', 120), 'late', NULL))")
+        wait_for("the statement", lambda: "User lock" in str(it.sql("SHOW PROCESSLIST")))
+        it.sql("INSERT INTO slow (note) VALUES ('prompt')")
+        wait_until_held_back(it, "slow")
+    late.result()
+    expect_late_row(it, "slow")
+
+
+def an_outdated_list_of_transactions_is_not_trusted(it: Setting) -> None:
+    """InnoDB does not refresh the list while it is read more than ten times a second."""
+    def monitor() -> None:
+        with it.session() as session:
+            while not is_over.wait(0.01):
+                session.query("SELECT count(*) FROM information_schema.innodb_trx")
+                has_begun.set()
+
+    if it.is_postgres:
+        return
+    it.create_events("watched")
+    it.sql("INSERT INTO watched (note) VALUES ('first')")
+    it.source("watched", {"mode": "incrementing", "table.whitelist": "watched"})
+    it.read_until("watched", "first")
+
+    has_begun = threading.Event()
+    is_over = threading.Event()
+    with ThreadPoolExecutor() as pool, it.session() as slow:
+        monitoring = pool.submit(monitor)
+        try:
+            wait_for("the monitor", has_begun.is_set)
+            slow.query("INSERT INTO watched (note) VALUES ('late')")
+            it.sql("INSERT INTO watched (note) VALUES ('prompt')")
+            wait_until_held_back(it, "watched")
+            slow.commit()
+        finally:
+            is_over.set()
+    monitoring.result()
+    expect_late_row(it, "watched")
+
+
+CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
+          a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted]
