@@ -93,7 +93,8 @@ def unknown_types_are_sent_as_text(it: Capture) -> None:
 
 def a_key_that_loses_digits_stops_capture(it: Capture) -> None:
     keys = {"time.precision.mode": "connect", "decimal.handling.mode": "double"}
-    it.sql("CREATE TABLE times (at timestamp PRIMARY KEY, id int); INSERT INTO times VALUES ('2030-01-01 0:0:0.123', 1);"
+    it.sql("CREATE TABLE times (at timestamp PRIMARY KEY, id int);"
+           "INSERT INTO times VALUES ('2030-01-01 0:0:0.123', 1);"
            "CREATE TABLE numbers (n numeric PRIMARY KEY, id int); INSERT INTO numbers VALUES (0.10, 1)")
     it.start(keys)
 

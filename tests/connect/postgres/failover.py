@@ -92,7 +92,8 @@ def a_lost_slot_is_repaired(it: Capture) -> None:
     for table, statement in [("a", "SELECT pg_replication_slot_advance('debezium', pg_current_wal_lsn())"),
                              ("b", "SELECT pg_drop_replication_slot('debezium')")]:
         it.stop()
-        it.sql(f"UPDATE t SET id = id + 1000; CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+        it.sql("UPDATE t SET id = id + 1000")
+        it.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
         it.sql(statement)
         it.resume()
         it.expect_copy("t")

@@ -29,8 +29,8 @@ pub struct Entry {
     pub ancestors: BTreeSet<String>,
     /// [`Migration::writes`] when the table lost its replica identity.
     pub(super) writes: Option<String>,
-    /// How many rows had been updated or deleted at the last survey. It is stored only with other changes while the table
-    /// has a replica identity, and is `None` until a survey has counted a table that is older than the history.
+    /// How many rows had been updated or deleted at the last survey. While the table has a replica identity, it is
+    /// stored only with other changes. It is `None` until a survey has counted a table that is older than the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) write_count: Option<u64>,
     /// Whether that count has grown while the table has no replica identity.
@@ -63,7 +63,7 @@ pub(super) struct Selection {
     pub(super) excluded_columns: Vec<i16>,
     /// See [`Publications::memberships`](crate::publication::Publications::memberships).
     pub(super) memberships: Vec<u32>,
-    /// Whether records have the columns of unknown types. Earlier versions had them only on request, and stored nothing.
+    /// Whether records have the columns of unknown types. `None` if an earlier version has stored this.
     #[serde(default)]
     pub(super) sends_unknown: Option<bool>,
 }
