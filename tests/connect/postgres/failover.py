@@ -98,6 +98,7 @@ def a_lost_slot_is_repaired(it: Capture) -> None:
         it.resume()
         it.expect_copy("t")
         it.expect_copy(table)
+    it.expect_warnings("lost_input", {"debezium"})
 
 
 @on_postgres18

@@ -511,6 +511,12 @@ impl Shared {
             );
         }
 
+        let message = format!(
+            "The stream was interrupted, since {cause}. A repair restores the rows, but not the single changes, and \
+             consumers that ignore its notice keep extra rows. Check those, and acknowledge this warning."
+        );
+        self.context.warnings.raise_lasting(WarningKind::LostInput, &self.settings.slot, message);
+
         // A snapshot has no records for deleted rows. The offsets of Debezium and of version 0.1.0 name no tables.
         let tables = self.history.names();
         if !mode.repeats() || tables.is_empty() {
