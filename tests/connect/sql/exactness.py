@@ -103,5 +103,27 @@ def an_outdated_list_of_transactions_is_not_trusted(it: Setting) -> None:
     expect_late_row(it, "watched")
 
 
+def a_written_row_is_awaited_without_a_privilege(it: Setting) -> None:
+    """The user sees no transactions. All rows but the last have one timestamp."""
+    if it.is_postgres:
+        return
+    it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+    for mode in ("incrementing", "timestamp"):
+        table = f"plain_{mode}"
+        insert = f"INSERT INTO {table} (note, at) VALUES ('{{}}', '2020-01-01')".format
+        it.create_events(table)
+        it.sql(insert("first"))
+        with it.session() as slow:
+            slow.query(insert("late"))
+            it.sql(insert("prompt"))
+            it.source(table, {"connection.user": "plain", "mode": mode, "timestamp.column.name": "at",
+                              "table.whitelist": table})
+            it.read_until(table, "first")
+            wait_until_held_back(it, table)
+            slow.commit()
+        expect_late_row(it, table)
+
+
 CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
-          a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted]
+          a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted,
+          a_written_row_is_awaited_without_a_privilege]

@@ -6,6 +6,7 @@ mod horizon;
 mod reader;
 mod settings;
 mod tables;
+mod uncommitted;
 mod zone;
 
 use std::time::Duration;

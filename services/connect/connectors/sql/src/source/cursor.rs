@@ -19,7 +19,7 @@ use crate::database::{Class, Column, Row, find_column};
 use crate::dialect::Dialect;
 
 /// A row's sort key. In a position, a missing counter or digest means that all rows of the timestamp are read.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// Microseconds since the epoch.
     pub timestamp: Option<i64>,
@@ -115,17 +115,16 @@ impl Order {
     /// The query for the rows after `position` and within `bound`. Its last columns are the row's place.
     pub fn query(&self, relation: &str, columns: &[Column], position: &Position, bound: Bound) -> String {
         let list: Vec<_> = columns.iter().map(|column| selection(self.dialect, column)).collect();
-        let order = self.expressions().collect::<Vec<_>>().join(", ");
-        if order.is_empty() {
+        if self.expressions().next().is_none() {
             return format!("SELECT {} FROM {relation}", list.join(", "));
         }
 
         let conditions: Vec<_> = self.below(bound).into_iter().chain(self.after(position)).collect();
         // By number, since a name could be that of two selected columns.
         let numbers: Vec<_> = self.expressions().zip(list.len() + 1..).map(|(_, number)| number.to_string()).collect();
-        let list = list.join(", ");
+        let list: Vec<_> = list.iter().map(String::as_str).chain(self.expressions()).collect();
         let conditions = conditions.join(" AND ");
-        format!("SELECT {list}, {order} FROM {relation} WHERE {conditions} ORDER BY {}", numbers.join(", "))
+        format!("SELECT {} FROM {relation} WHERE {conditions} ORDER BY {}", list.join(", "), numbers.join(", "))
     }
 
     /// The place of a row of the [`query`](Self::query), which has `width` columns before it.

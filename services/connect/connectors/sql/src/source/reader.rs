@@ -22,8 +22,9 @@ use super::decode::Decoder;
 use super::horizon::{self, Bound, Horizon};
 use super::settings::Settings;
 use super::tables;
+use super::uncommitted::{self, WrittenPlaces};
 use super::zone::LocalColumn;
-use crate::database::{Connection, Purpose};
+use crate::database::{Connection, Purpose, Rows};
 use crate::dialect::TableName;
 
 const BATCH_ROWS_MAX: usize = 10_000;
@@ -35,10 +36,13 @@ const WAIT_STEP: (Duration, Duration) = (Duration::from_millis(10), Duration::fr
 const WAIT_WARNING: Duration = Duration::from_secs(30);
 /// The subject of the warnings about open transactions.
 const TRANSACTIONS: &str = "open transactions";
+const UNCOMMITTED: &str = "uncommitted rows";
 
 /// Polls the inputs of one task, and sends their rows in batches.
 pub struct Reader {
     connection: Connection,
+    /// The session that sees uncommitted rows, if the server hides its transactions.
+    dirty_connection: Option<Connection>,
     settings: Settings,
     inputs: Vec<Input>,
     batches: Sender<SourceBatch>,
@@ -55,6 +59,8 @@ struct Input {
     position: Position,
     /// Kept between polls, so that records share their schema while the columns stay the same.
     decoder: Option<Arc<Decoder>>,
+    /// Since when polls have ended before an uncommitted row, without reading any other.
+    blocked_since: Option<Instant>,
 }
 
 /// What one poll reads from an input.
@@ -68,8 +74,13 @@ impl Reader {
     pub async fn open(context: &Context, offsets: &SourceOffsets, batches: Sender<SourceBatch>) -> Result<Self> {
         let mut settings = Settings::new(&context.config, &context.access)?;
         let mut connection = Connection::open(context, Purpose::Read).await?;
-        if settings.awaits_transactions && !settings.is_bulk() {
-            settings.awaits_transactions = can_await_transactions(&mut connection, context).await?;
+        let mut dirty_connection = None;
+        if settings.awaits_transactions
+            && !settings.is_bulk()
+            && !can_await_transactions(&mut connection, context).await?
+        {
+            settings.awaits_transactions = false;
+            dirty_connection = Some(uncommitted::connect(context).await?);
         }
 
         let mut initial = Position::default();
@@ -86,7 +97,7 @@ impl Reader {
                 tables::of_task(&context.config)?.into_iter().map(input).collect::<Result<_>>()?
             }
         };
-        Ok(Self { connection, settings, inputs, batches, warnings: context.warnings.clone() })
+        Ok(Self { connection, dirty_connection, settings, inputs, batches, warnings: context.warnings.clone() })
     }
 
     /// Polls until something fails.
@@ -120,11 +131,29 @@ impl Reader {
         }
 
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
-            let read = input.read(&scan, &mut self.connection, &self.settings, &self.batches, &self.warnings).await;
+            let sessions = (&mut self.connection, self.dirty_connection.as_mut());
+            let read = input.read(&scan, sessions, &self.settings, &self.batches, &self.warnings).await;
             read.map_err(|error| input.locate(error, &self.settings))?;
         }
-        send(&self.batches, behind_by(Duration::ZERO)).await;
+
+        send(&self.batches, behind_by(self.report_uncommitted_rows())).await;
         Ok(())
+    }
+
+    /// Returns the longest time for which an input has waited for one.
+    fn report_uncommitted_rows(&self) -> Duration {
+        let waits = self.inputs.iter().filter_map(|input| Some((input.blocked_since?.elapsed(), &*input.topic)));
+        let (wait, topic) = waits.max().unwrap_or_default();
+        if wait > WAIT_WARNING {
+            let message = format!(
+                "no new row for {topic} is read until the transaction ends that has written an earlier one. End it, \
+                 or set open.transactions=ignore."
+            );
+            self.warnings.raise(WarningKind::StalledInput, UNCOMMITTED, message);
+        } else {
+            self.warnings.clear(WarningKind::StalledInput, UNCOMMITTED);
+        }
+        wait
     }
 
     async fn await_horizon(&mut self) -> Result<Horizon> {
@@ -157,7 +186,15 @@ impl Input {
         let (partition, offset) = tables::find_offset(&table, settings, offsets);
         let relation = format!("{} t", settings.dialect.table(&table));
         let topic = tables::topic(&table, settings).into();
-        Ok(Self { table: Some(table), relation, topic, partition, position: start(offset, initial)?, decoder: None })
+        Ok(Self {
+            table: Some(table),
+            relation,
+            topic,
+            partition,
+            position: start(offset, initial)?,
+            decoder: None,
+            blocked_since: None,
+        })
     }
 
     fn of_query(query: &str, settings: &Settings, offsets: &SourceOffsets, initial: &Position) -> Result<Self> {
@@ -166,7 +203,7 @@ impl Input {
         // The line break ends a comment.
         let relation = format!("({query}\n) t");
         let topic = settings.topic_prefix.as_str().into();
-        Ok(Self { table: None, relation, topic, partition, position, decoder: None })
+        Ok(Self { table: None, relation, topic, partition, position, decoder: None, blocked_since: None })
     }
 
     /// Describes the input, and notes its highest counter.
@@ -200,12 +237,13 @@ impl Input {
     /// Sends the rows between the position and the scan's bound, and advances the position with each batch.
     async fn read(
         &mut self,
-        Scan { decoder, order, bound }: &Scan,
-        connection: &mut Connection,
+        scan: &Scan,
+        (connection, dirty_connection): (&mut Connection, Option<&mut Connection>),
         settings: &Settings,
         batches: &Sender<SourceBatch>,
         warnings: &Warnings,
     ) -> Result<()> {
+        let Scan { decoder, order, bound } = scan;
         self.report_counter_reset(bound, warnings);
         let mut bound = *bound;
         if let Some(expression) = order.local_timestamp() {
@@ -213,9 +251,32 @@ impl Input {
             bound.timestamp = column.safe_bound(bound.timestamp, connection, warnings).await?;
         }
 
-        let query = order.query(&self.relation, &decoder.columns, &self.position, bound);
-        let mut rows = connection.stream(&format!("{query} {}", settings.suffix)).await?;
+        let query =
+            |columns| format!("{} {}", order.query(&self.relation, columns, &self.position, bound), settings.suffix);
+        let rows = connection.stream(&query(&decoder.columns)).await?;
+        let mut written = match dirty_connection {
+            Some(connection) => Some(WrittenPlaces::read(connection, &query(&[]), order).await?),
+            None => None,
+        };
 
+        let start = self.position.clone();
+        self.send_rows(rows, written.as_mut(), scan, settings, batches).await?;
+
+        let is_blocked = written.is_some_and(|written| !written.is_done());
+        let earlier_since = self.blocked_since.filter(|_| self.position == start);
+        self.blocked_since = is_blocked.then(|| earlier_since.unwrap_or_else(Instant::now));
+        Ok(())
+    }
+
+    /// Sends rows in batches, up to the first place that is written and not committed.
+    async fn send_rows(
+        &mut self,
+        mut rows: Rows<'_>,
+        mut written: Option<&mut WrittenPlaces<'_>>,
+        Scan { decoder, order, .. }: &Scan,
+        settings: &Settings,
+        batches: &Sender<SourceBatch>,
+    ) -> Result<()> {
         // The query repeats the rows that were already read at the place where it resumes.
         let resumed_place = self.position.place.clone();
         let rows_to_skip = self.position.rows_read.unwrap_or(0);
@@ -226,6 +287,12 @@ impl Input {
         let mut rows_at_place = 0;
         while let Some(row) = rows.next().await? {
             let place = order.place(&row, decoder.columns.len())?;
+            if let Some(written) = &mut written
+                && !written.pass(&place).await?
+            {
+                break;
+            }
+
             // A counter that is not unique has no order among its rows, so they stay together if they can.
             let is_boundary = place != last_place || settings.is_bulk();
             let batch_rows = batch.records.len() + batch.unreadable.len();
@@ -250,7 +317,9 @@ impl Input {
         }
 
         if !batch.records.is_empty() || !batch.unreadable.is_empty() {
-            self.position = Position { place: final_place(last_place, settings), rows_read: None };
+            let is_complete = written.is_none_or(|written| written.is_done());
+            let place = if is_complete { final_place(last_place, settings) } else { last_place };
+            self.position = Position { place, rows_read: None };
             send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
         }
         Ok(())
@@ -301,8 +370,8 @@ async fn can_await_transactions(connection: &mut Connection, context: &Context) 
 
     let is_visible = horizon::is_visible(connection).await?;
     if !is_visible {
-        let message =
-            "rows that commit late can be lost. Grant PROCESS to the user, so that it sees open transactions.";
+        let message = "the rows of a slow statement can be lost, and each poll takes two queries. Grant PROCESS to the \
+            user, so that it sees running statements.";
         context.warnings.raise(WarningKind::WeakDelivery, TRANSACTIONS, message);
     }
     Ok(is_visible)
