@@ -4,6 +4,7 @@ import json
 
 from confluent_kafka import Producer
 from harness import wait_for
+from servers import Postgres
 from setting import Setting
 
 MASK = {"transforms": "drop", "transforms.drop.type": "org.apache.kafka.connect.transforms.ReplaceField$Value",
@@ -50,7 +51,7 @@ def a_moved_key_keeps_its_newest_record_in_any_order_of_replay(it: Setting) -> N
     it.wait_for_lasting("moved", "their order is lost")
 
 
-def an_index_that_is_deleted_while_no_task_runs_is_reported(it: Setting) -> None:
+def an_index_that_is_deleted_stops_the_task_until_a_replay(it: Setting) -> None:
     it.create_topic("deleted")
     it.write("deleted", [("a", {})])
     it.start("deleted")
@@ -60,34 +61,57 @@ def an_index_that_is_deleted_while_no_task_runs_is_reported(it: Setting) -> None
     it.search.call("DELETE", "/deleted")
     it.write("deleted", [("b", {})])
     it.worker.call("PUT", "/connectors/deleted/resume")
-    it.expect("deleted", 2, {"b": {}})
-    it.wait_for_lasting("deleted", "was deleted")
+    it.wait_for_status("deleted", "was deleted, and lacks")
 
-    # The advised repair deletes the index too, which is no new event.
-    it.stop("deleted")
-    it.worker.call("DELETE", "/connectors/deleted/warnings")
-    it.search.call("DELETE", "/deleted")
     it.replay("deleted")
     it.expect("deleted", 2, {"a": {}, "b": {}})
     assert not it.lasting_warnings("deleted")
 
 
-def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
+def a_truncation_without_a_repair_stops_the_task(it: Setting) -> None:
     it.create_topic("truncated")
     it.write("truncated", [("a", {}), (None, {"op": "t", "source": {"table": "t"}}), ("b", {})])
     it.start("truncated")
+    it.wait_for_status("truncated", "offset 1 of truncated-0 is a truncation")
+    it.start("truncated", {"repair.delete.enabled": False})
     it.expect("truncated", 3, {"a": {}, "b": {}})
-    it.wait_for_lasting("truncated", "extra documents")
 
-    for key in "ab":
-        it.search.call("DELETE", f"/truncated/_doc/{key}")
-    it.write("truncated", [("b", {})])
-    it.expect("truncated", 4, {"b": {}})
+
+def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None:
+    """The documents of truncated rows stayed, while both connectors ran."""
+    topic = "mall.public.goods"
+    keys = {"behavior.on.null.values": "delete", "value.converter.schemas.enable": True,
+            "key.converter": "org.apache.kafka.connect.json.JsonConverter", "transforms": "row,id",
+            "transforms.row.type": "io.debezium.transforms.ExtractNewRecordState",
+            "transforms.id.type": "org.apache.kafka.connect.transforms.ExtractField$Key", "transforms.id.field": "id"}
+
+    def expect(ids: range) -> None:
+        wait_for(lambda: f"{ids} in {it.worker.status(topic)}",
+                 lambda: it.search.documents(topic) == {str(n): {"id": n} for n in ids}, interval=1)
+
+    with Postgres() as source:
+        source.sql("CREATE TABLE goods (id int PRIMARY KEY); INSERT INTO goods SELECT generate_series(0, 2499)")
+        it.create_topic(topic, 3)
+        it.worker.put("goods-in", source.capture("mall") | {"skipped.operations": "none"})
+        it.start(topic, keys)
+        wait_for("a commit", lambda: it.worker.call("GET", f"/connectors/{topic}/offsets")["offsets"])
+        expect(range(2500))
+
+        source.sql("TRUNCATE goods; INSERT INTO goods SELECT generate_series(0, 1199)")
+        it.wait_for_status(topic, "set repair.delete.enabled=true")
+        expect(range(2500))
+        it.start(topic, keys | {"repair.delete.enabled": True})
+        expect(range(1200))
+
+        source.sql("ALTER TABLE goods ALTER id TYPE int USING id + 600")
+        expect(range(600, 1800))
+        assert not it.lasting_warnings(topic)
 
 
 TESTS = [
+    a_repair_deletes_the_documents_that_its_source_has_lost,
     a_reset_overwrites_the_edits_of_other_clients,
     a_moved_key_keeps_its_newest_record_in_any_order_of_replay,
-    an_index_that_is_deleted_while_no_task_runs_is_reported,
-    a_truncation_is_reported_and_stops_nothing,
+    an_index_that_is_deleted_stops_the_task_until_a_replay,
+    a_truncation_without_a_repair_stops_the_task,
 ]

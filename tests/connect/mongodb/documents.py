@@ -8,6 +8,7 @@ import bson
 from bson import json_util
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import wait_for
+from servers import Postgres, consume
 from setting import PACKAGE, Setting, ids, tolerant, writes
 
 JSON = {"value.converter": "org.apache.kafka.connect.json.JsonConverter"}
@@ -130,7 +131,7 @@ def envelopes_are_applied(it):
                keyless("c", None, 1), keyless("c", None, 1), keyless("u", 1, 2), keyless("d", 1, None),
                (None, {"ddl": "CREATE"}), keyed("c", 5, text=UNAVAILABLE), keyless("d", None, None),
                keyless("t", None, None), (None, {"id": 1})]
-    keys = JSON | tolerant("changes") | {"value.converter.schemas.enable": False,
+    keys = JSON | tolerant("changes") | {"value.converter.schemas.enable": False, "repair.delete.enabled": False,
                                          "change.data.capture.handler": f"{PACKAGE}.cdc.debezium.rdbms.RdbmsHandler"}
     found = it.sink("changes", records, keys)
     assert found[:3] == [{"_id": {"id": 1}, "text": "long", "note": "$text"}, {"_id": {"id": 3}, "text": UNAVAILABLE},
@@ -169,13 +170,17 @@ def a_key_that_is_added_or_dropped_is_reported_once(it: Setting) -> None:
             assert len(it.lasting_warnings(name)) == count, it.worker.status(name)
 
 
-def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
+def a_truncation_without_a_repair_stops_the_task(it: Setting) -> None:
     first, last = [({"id": n}, {"op": "c", "after": {"id": n}}) for n in (1, 2)]
     records = [first, (None, {"op": "t", "source": {"table": "t"}}), last]
-    for name, keys in [("handled", HANDLER), ("unhandled", ids("FullKey"))]:
-        assert len(it.sink(name, records, keys)) == 2
-        it.wait_for_lasting(name, "extra documents")
+    it.produce("handled", records)
+    it.put("handled", HANDLER)
+    it.wait_for_status("handled", "offset 1 of handled-0 is a truncation")
+    assert it.committed("handled") == 1
+    it.put("handled", HANDLER | {"repair.delete.enabled": False})
+    it.wait_for_offset("handled", 3)
 
+    assert len(it.sink("undeleting", records, ids("FullKey"))) == 2
     assert len(it.sink("events", records)) == 3
     assert not it.lasting_warnings("events")
 
@@ -197,7 +202,48 @@ def a_reused_offset_is_reported_and_a_replay_is_not(it: Setting) -> None:
     it.wait_for_lasting("reused", "have replaced different documents")
 
 
-CHECKS = [a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
-          a_truncation_is_reported_and_stops_nothing, a_reused_offset_is_reported_and_a_replay_is_not,
+def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None:
+    """The documents of truncated rows stayed, while both connectors ran."""
+    topic = "mall.public.goods"
+    keys = JSON | HANDLER | {"key.converter": JSON["value.converter"], "tasks.max": 2}
+    deleting = keys | {"repair.delete.enabled": True, "tasks.max": 1}
+
+    def expect(numbers: range | list[int]) -> None:
+        wait_for(lambda: f"{numbers} in {it.worker.status(topic)}",
+                 lambda: sorted(found["_id"]["id"] for found in it.shop[topic].find()) == list(numbers), interval=1)
+
+    with Postgres() as source:
+        source.sql("CREATE TABLE goods (id int PRIMARY KEY); INSERT INTO goods SELECT generate_series(0, 2499)")
+        it.worker.put("goods-in", source.capture("mall") | {"topic.creation.default.partitions": 4,
+                                                            "topic.creation.default.replication.factor": 1})
+        it.put(topic, keys)
+        expect(range(2500))
+
+        source.sql("TRUNCATE goods; INSERT INTO goods SELECT generate_series(0, 1199)")
+        it.wait_for_status(topic, "set repair.delete.enabled=true")
+        expect(range(2500))
+        it.put(topic, deleting)
+        expect(range(1200))
+
+        # The documents that stay keep ids of the narrower type.
+        source.sql("ALTER TABLE goods ALTER id TYPE bigint USING id + 600")
+        expect(range(600, 1800))
+
+        # A restart does not apply the repair again, and a replay does.
+        wait_for("the receipts", lambda: len(consume(it.broker.bootstrap, "__connect-repairs")) == 4)
+        it.stop(topic)
+        it.shop[topic].insert_one({"_id": {"id": 1800}})
+        it.worker.call("PUT", f"/connectors/{topic}/resume")
+        source.sql("INSERT INTO goods VALUES (1801)")
+        expect(range(600, 1802))
+        it.stop(topic)
+        wait_for("the reset", lambda: it.worker.request("DELETE", f"/connectors/{topic}/offsets").ok)
+        it.worker.call("PUT", f"/connectors/{topic}/resume")
+        expect([*range(600, 1800), 1801])
+
+
+CHECKS = [a_repair_deletes_the_documents_that_its_source_has_lost,
+          a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
+          a_truncation_without_a_repair_stops_the_task, a_reused_offset_is_reported_and_a_replay_is_not,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
           tombstones_delete_only_their_document, processors_run_after_the_namespace_is_chosen, envelopes_are_applied]

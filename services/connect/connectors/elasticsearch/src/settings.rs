@@ -34,6 +34,8 @@ pub(crate) struct Settings {
     pub is_upsert: bool,
     pub version_header: Option<String>,
     pub tombstones: Tombstones,
+    /// Whether a repair deletes documents, if the configuration says so.
+    pub repair_deletes: Option<bool>,
     pub on_invalid: Behavior,
     pub on_malformed: Behavior,
     pub on_conflict: Behavior,
@@ -60,6 +62,8 @@ pub(crate) enum Tombstones {
     Ignore,
     Delete,
     Reject,
+    /// It stops the task if it names a document, and is ignored otherwise.
+    Undecided,
 }
 
 /// What becomes of a record that cannot be written.
@@ -96,6 +100,7 @@ impl Settings {
             is_upsert,
             version_header: given(config, "external.version.header").map(str::to_owned),
             tombstones: tombstones(config, vendor),
+            repair_deletes: repair_deletes(config),
             on_invalid: behavior(config, if config.boolean("drop.invalid.message") { "warn" } else { "fail" }),
             on_malformed: behavior(config, config.string("behavior.on.malformed.documents")),
             on_conflict: behavior(config, config.string("behavior.on.version.conflict")),
@@ -118,6 +123,11 @@ impl Settings {
             return Err(Problem::new("external.version.header", "upserts and data streams have no external versions"));
         }
         Ok(())
+    }
+
+    /// Whether the documents of a topic stand for rows, which later records replace or delete.
+    pub(crate) fn has_rows(&self, topic: &str) -> bool {
+        self.data_stream.is_none() && !self.ignored_keys.contains(topic)
     }
 
     /// The index, alias or data stream to which the records of a topic go.
@@ -195,9 +205,16 @@ fn ignored_keys(config: &Config, is_upsert: bool) -> TopicSet {
 fn tombstones(config: &Config, vendor: Vendor) -> Tombstones {
     match (config.optional("behavior.on.null.values"), vendor) {
         (Some("delete"), _) => Tombstones::Delete,
-        (Some("ignore"), _) | (None, Vendor::Aiven) => Tombstones::Ignore,
+        (Some("ignore"), _) => Tombstones::Ignore,
+        (None, Vendor::Aiven) => Tombstones::Undecided,
         (Some(_), _) | (None, Vendor::Confluent) => Tombstones::Reject,
     }
+}
+
+/// A sink that is told to ignore tombstones keeps old documents on purpose.
+fn repair_deletes(config: &Config) -> Option<bool> {
+    let given = config.is_set("repair.delete.enabled").then(|| config.boolean("repair.delete.enabled"));
+    given.or((config.optional("behavior.on.null.values") == Some("ignore")).then_some(false))
 }
 
 fn behavior(config: &Config, choice: &str) -> Behavior {

@@ -3,7 +3,7 @@
 //! The *filters* are the include and exclude lists for schemas and tables. A *view* is a transaction's MVCC snapshot.
 //! OIDs below 16384 belong to built-in objects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use highwater_connect_api::{Error, Pattern, Result};
@@ -12,8 +12,8 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::connection::{Connection, Row};
-use crate::pgoutput::{Attribute, Relation};
-use crate::settings::Settings;
+use crate::pgoutput::Attribute;
+use crate::settings::{Settings, SnapshotMode};
 use crate::snapshot::Sorting;
 use crate::types::SqlType;
 
@@ -24,6 +24,8 @@ pub const USER_TABLE: &str = "c.relkind IN ('r', 'p') AND c.relpersistence = 'p'
 pub const ANCESTORS: &str = "ARRAY(SELECT an.nspname || '.' || a.relname FROM pg_partition_ancestors(c.oid) \
     JOIN pg_class a ON a.oid = relid JOIN pg_namespace an ON an.oid = a.relnamespace \
     WHERE c.relispartition AND a.oid <> c.oid ORDER BY 1)";
+/// The trigger outlasts an upgrade of the server, so the version is tested in SQL.
+const IS_BEFORE_18: &str = "current_setting('server_version_num')::int < 180000";
 /// The most domains and arrays around a type.
 const TYPE_DEPTH_MAX: usize = 32;
 
@@ -71,13 +73,41 @@ pub struct Definition {
     pub is_builtin: bool,
 }
 
-/// A condition on `pg_class c`: the table and all its partitions have a replica identity.
-pub fn has_identity() -> String {
+/// A condition on `pg_attribute {column}`: it is generated, and the stream lacks it. PostgreSQL 18 sends a stored one
+/// if the publication asks for it, as the connector's own does.
+pub fn is_unsent(column: &str, settings: &Settings) -> String {
+    if settings.snapshot_mode == SnapshotMode::InitialOnly {
+        return "false".to_owned();
+    }
+
+    format!(
+        "({column}.attgenerated <> '' AND ({column}.attgenerated <> 's' OR {IS_BEFORE_18} OR EXISTS ( \
+           SELECT FROM pg_publication gp \
+             LEFT JOIN pg_publication_rel gr ON gr.prpubid = gp.oid AND gr.prrelid = {column}.attrelid \
+           WHERE gp.pubname = {} AND NOT coalesce( \
+             nullif(to_jsonb(gr) -> 'prattrs', 'null') @> to_jsonb({column}.attnum), \
+             to_jsonb(gp) ->> 'pubgencols' = 's'))))",
+        escape_literal(&settings.publication)
+    )
+}
+
+/// A condition on `pg_class c`: the table and all its partitions have a replica identity with which their updates can
+/// be published. PostgreSQL 18 rejects them if the identity has a generated column that is not sent.
+pub fn has_identity(settings: &Settings) -> String {
+    let is_unsent = is_unsent("g", settings);
     let of = |table: &str| {
+        let is_sent = |in_identity: &str| {
+            format!(
+                "({IS_BEFORE_18} OR NOT EXISTS (SELECT FROM pg_attribute g \
+                   WHERE g.attrelid = {table}.oid AND {in_identity} AND {is_unsent}))"
+            )
+        };
         format!(
-            "({table}.relreplident = 'f' OR EXISTS (SELECT FROM pg_index WHERE indrelid = {table}.oid AND indisvalid \
-               AND indimmediate AND CASE {table}.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident \
-               END))"
+            "({table}.relreplident = 'f' AND {} OR EXISTS (SELECT FROM pg_index WHERE indrelid = {table}.oid \
+               AND indisvalid AND indimmediate AND {} \
+               AND CASE {table}.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END))",
+            is_sent("true"),
+            is_sent("g.attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])")
         )
     };
     format!(
@@ -106,7 +136,7 @@ pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Sco
     let sql = format!(
         "SELECT c.oid, n.nspname, c.relname, {}, c.relkind = 'p', has_table_privilege(c.oid, 'SELECT') FROM pg_class c \
          JOIN pg_namespace n ON n.oid = c.relnamespace WHERE {USER_TABLE} AND {scope} ORDER BY 1",
-        has_identity()
+        has_identity(settings)
     );
 
     let listed = |row: &Row| {
@@ -138,6 +168,27 @@ pub async fn larger_than(
            coalesce((SELECT sum(pg_relation_size(relid)) FROM pg_partition_tree(t)), pg_relation_size(t)) ORDER BY 1"
     );
     connection.query_patiently(&sql).await?.iter().map(|row| row.parse(0)).collect()
+}
+
+/// By table, how many of its rows were updated or deleted according to the server's statistics, apart from the
+/// operations that are skipped. A crash resets the counts, and they include transactions that were rolled back.
+pub async fn write_counts(
+    connection: &mut Connection,
+    settings: &Settings,
+    tables: &[Listed],
+) -> Result<BTreeMap<u32, u64>> {
+    let mut count = "0".to_owned();
+    for (operation, statistic) in [("u", "updated"), ("d", "deleted")] {
+        if !settings.common.skips(operation) {
+            count += &format!(" + pg_stat_get_tuples_{statistic}(coalesce(relid::oid, t))");
+        }
+    }
+
+    let oids = tables.iter().map(|table| table.oid.to_string()).collect::<Vec<_>>().join(",");
+    let sql = format!(
+        "SELECT t, sum({count}) FROM unnest('{{{oids}}}'::oid[]) t LEFT JOIN pg_partition_tree(t) ON true GROUP BY t"
+    );
+    connection.query(&sql).await?.iter().map(|row| Ok((row.parse(0)?, row.parse(1)?))).collect()
 }
 
 /// The plain names of `table.include.list` that are not among `tables`, or all its entries if nothing matches.
@@ -191,7 +242,7 @@ pub async fn writers(connection: &mut Connection, table: u32) -> Result<Vec<u32>
 }
 
 /// The columns that the stream has, in order; none if the table was dropped.
-pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Definition>> {
+pub async fn columns(connection: &mut Connection, settings: &Settings, table: u32) -> Result<Vec<Definition>> {
     let sql = format!(
         "SELECT a.attname, a.atttypid, a.atttypmod, a.attnum, pg_get_expr(d.adbin, d.adrelid), \
            has_column_privilege(a.attrelid, a.attnum, 'SELECT'), \
@@ -204,10 +255,12 @@ pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Defi
            LEFT JOIN (SELECT * FROM pg_index \
              WHERE indrelid = {table} AND (indisprimary OR indisreplident) AND indimmediate \
                AND NOT EXISTS (SELECT FROM pg_attribute g \
-                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND g.attgenerated <> '') \
+                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND {}) \
              ORDER BY indisreplident DESC LIMIT 1) i ON true \
-         WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' ORDER BY a.attnum",
-        Sorting::SQL
+         WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND NOT {} ORDER BY a.attnum",
+        Sorting::SQL,
+        is_unsent("g", settings),
+        is_unsent("a", settings)
     );
 
     let definition = |row: &Row| {
@@ -227,9 +280,20 @@ pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Defi
     connection.query(&sql).await?.iter().map(definition).collect()
 }
 
+/// Whether the publication names the columns of a table.
+pub async fn has_column_list(connection: &mut Connection, settings: &Settings, table: u32) -> Result<bool> {
+    let sql = format!(
+        "SELECT FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid \
+         WHERE pubname = {} AND prrelid = {table} AND to_jsonb(r) ->> 'prattrs' IS NOT NULL",
+        escape_literal(&settings.publication)
+    );
+    Ok(!connection.query(&sql).await?.is_empty())
+}
+
 /// The type of each column, with domains resolved.
-pub async fn types(connection: &mut Connection, relation: &Relation) -> Result<Vec<SqlType>> {
-    let oids: String = relation.columns.iter().map(|column| format!("{},", column.type_oid)).collect();
+pub async fn types(connection: &mut Connection, columns: &[Attribute]) -> Result<Vec<SqlType>> {
+    let oids: BTreeSet<_> = columns.iter().map(|column| column.type_oid).collect();
+    let oids: String = oids.iter().map(|oid| format!("{oid},")).collect();
     let sql = format!(
         "WITH RECURSIVE used AS (SELECT unnest(ARRAY[{oids}0]::oid[]) AS oid \
            UNION SELECT unnest(ARRAY[typbasetype, typelem]) FROM pg_type JOIN used USING (oid)) \
@@ -240,7 +304,7 @@ pub async fn types(connection: &mut Connection, relation: &Relation) -> Result<V
 
     let rows = connection.query(&sql).await?;
     let rows: BTreeMap<_, _> = rows.iter().map(|row| (row.text(0), row)).collect();
-    relation.columns.iter().map(|column| resolve_type(column, &rows)).collect()
+    columns.iter().map(|column| resolve_type(column, &rows)).collect()
 }
 
 /// Follows a column's domains and arrays to the type of its values. `rows` are those that [`types`] selects, by OID.

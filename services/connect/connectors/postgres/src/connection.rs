@@ -1,7 +1,7 @@
 //! PostgreSQL's simple query protocol, with the replication mode that `tokio-postgres` lacks.
 //!
 //! The tags of the server's messages: `R` is an authentication request, `S` ParameterStatus, `D` DataRow, `E`
-//! ErrorResponse, and `Z` ReadyForQuery, whose status `I` means that no transaction is open.
+//! ErrorResponse, `N` NoticeResponse, and `Z` ReadyForQuery, whose status `I` means that no transaction is open.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -29,8 +29,22 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 pub const FORMATS: [&str; 5] =
     ["DateStyle = ISO", "TimeZone = 'UTC'", "IntervalStyle = iso_8601", "extra_float_digits = 3", "bytea_output = hex"];
 /// The other session settings. `row_security = off` turns rows that a policy would hide into an error.
-const SETTINGS: [&str; 4] =
-    ["row_security = off", "jit = off", "statement_timeout = 0", "idle_in_transaction_session_timeout = 0"];
+const SETTINGS: [&str; 3] = ["row_security = off", "jit = off", "client_min_messages = warning"];
+/// Overrides the timeouts that are meant for the application, each from the version that has it.
+const TIMEOUTS: [(u32, &str); 4] = [
+    (0, "statement_timeout = 0"),
+    (0, "lock_timeout = 0"),
+    (0, "idle_in_transaction_session_timeout = 0"),
+    (17, "transaction_timeout = 0"),
+];
+/// The same for a replication session, which is not read while the task reads a snapshot or waits for the brokers.
+const REPLICATION_TIMEOUTS: [(u32, &str); 3] =
+    [(12, "wal_sender_timeout = '1min'"), (12, "tcp_user_timeout = 0"), (14, "idle_session_timeout = 0")];
+/// The SQLSTATE with which the server ends a session after `idle_session_timeout`.
+const IDLE_SESSION_TIMEOUT: &[u8] = b"57P05";
+/// The server's functions that report a missing publication: by an error, and since PostgreSQL 18 by a warning, after
+/// which it skips changes. Their SQLSTATEs have other causes too.
+const PUBLICATION_LOOKUPS: [&[u8]; 2] = [b"get_publication_oid", b"LoadPublications"];
 /// A lock timeout below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
 pub const LOCK_TIMEOUT: &str = "lock_timeout = 500";
 
@@ -54,6 +68,8 @@ pub struct Connection {
     preamble: String,
     /// Whether a query was abandoned, whose responses could be mistaken for those of the next.
     is_broken: bool,
+    server: Server,
+    context: Context,
 }
 
 /// The messages from the server.
@@ -61,6 +77,10 @@ pub struct Input {
     socket: ReadHalf<Box<dyn Stream>>,
     buffer: BytesMut,
     server: String,
+    /// Whether the server has ended the session because it was idle.
+    is_expired: bool,
+    /// Whether the stream has reached a change for which one of its publications did not exist.
+    pub lacks_publication: bool,
 }
 
 /// The bytes that an [`Input`] has received and not yet returned.
@@ -72,10 +92,39 @@ pub struct Row(pub Vec<String>);
 
 impl Connection {
     pub async fn open(server: &Server, context: &Context, is_replication: bool) -> Result<Self> {
+        let mut connection = Self::connect(server, context, is_replication).await?;
+
+        let timeouts = TIMEOUTS.iter().chain(REPLICATION_TIMEOUTS.iter().filter(|_| is_replication));
+        let known = timeouts.filter(|(since, _)| connection.version >= *since).map(|(_, setting)| *setting);
+        let settings: Vec<_> = FORMATS.into_iter().chain(SETTINGS).chain(known).collect();
+
+        // A replication command must stand alone, and its session is never shared.
+        if is_replication {
+            connection.query(&format!("SET {}", settings.join("; SET "))).await?;
+        } else {
+            connection.preamble = format!("SET LOCAL {};", settings.join("; SET LOCAL "));
+        }
+        Ok(connection)
+    }
+
+    async fn connect(server: &Server, context: &Context, is_replication: bool) -> Result<Self> {
         let (socket, output) = tokio::io::split(server.open(&context.access).await?);
-        let input = Input { socket, buffer: BytesMut::new(), server: server.to_string() };
-        let mut connection =
-            Self { input, output, version: 0, has_lock_timeout: false, preamble: String::new(), is_broken: false };
+        let mut connection = Self {
+            input: Input {
+                socket,
+                buffer: BytesMut::new(),
+                server: server.to_string(),
+                is_expired: false,
+                lacks_publication: false,
+            },
+            output,
+            version: 0,
+            has_lock_timeout: false,
+            preamble: String::new(),
+            is_broken: false,
+            server: server.clone(),
+            context: context.clone(),
+        };
 
         let name = application_name(context);
         let own = [("user", &*server.user), ("database", &server.database), ("application_name", &name)];
@@ -89,14 +138,6 @@ impl Connection {
         login
             .unwrap_or_else(|_| Err(Error::unavailable("the login timed out")))
             .map_err(|error| error.about(server))?;
-
-        // A replication command must stand alone, and its session is never shared.
-        let settings = [&FORMATS[..], &SETTINGS].concat();
-        if is_replication {
-            connection.query(&format!("SET {}", settings.join("; SET "))).await?;
-        } else {
-            connection.preamble = format!("SET LOCAL {};", settings.join("; SET LOCAL "));
-        }
         Ok(connection)
     }
 
@@ -175,6 +216,20 @@ impl Connection {
 
     /// Like [`Self::query`], without a timeout.
     pub async fn query_patiently(&mut self, sql: &str) -> Result<Vec<Row>> {
+        let rows = self.exchange(sql).await;
+        if !self.input.is_expired {
+            return rows;
+        }
+
+        // Only a setting of the session could turn that timeout off. No transaction was open, and `sql` has not run.
+        let Self { input, output, .. } = Self::connect(&self.server, &self.context, false).await?;
+        self.input = input;
+        self.output = output;
+        self.is_broken = false;
+        self.exchange(sql).await
+    }
+
+    async fn exchange(&mut self, sql: &str) -> Result<Vec<Row>> {
         self.submit(sql).await?;
 
         // The flag stays set if this future is dropped before all responses are read.
@@ -241,7 +296,14 @@ impl Input {
 
         self.buffer.advance(5);
         let body = self.buffer.split_to(length - 4).freeze();
-        if tag == b'E' { Err(server_error(&body)) } else { Ok(Some((tag, body))) }
+        if matches!(tag, b'E' | b'N') {
+            self.lacks_publication |= PUBLICATION_LOOKUPS.contains(&report_field(&body, b'R'));
+        }
+        if tag == b'E' {
+            self.is_expired = report_field(&body, b'C') == IDLE_SESSION_TIMEOUT;
+            return Err(server_error(&body));
+        }
+        Ok(Some((tag, body)))
     }
 
     pub fn backlog(&self) -> Backlog<'_> {
@@ -310,16 +372,12 @@ pub fn malformed(what: impl Display) -> Error {
     Error::failed(format_args!("invalid response from PostgreSQL: {what}"))
 }
 
-fn server_error(body: &[u8]) -> Error {
-    let field = |code| body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default();
-    let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(field(code)));
-    let error = explain_state(&state, format!("{message} {detail}").trim_end());
+/// A field of an ErrorResponse or a NoticeResponse. It is empty if the message lacks it.
+fn report_field(body: &[u8], code: u8) -> &[u8] {
+    body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default()
+}
 
-    // The stream looks a publication up as of each change, so it does not help to create it again.
-    if field(b'R') == b"get_publication_oid" {
-        let remedy = "If it was dropped, as by a restore of the whole database, stop the connector, drop its slot, \
-                      empty the copies, reset its offsets and resume it.";
-        return error.with_remedy(remedy);
-    }
-    error
+fn server_error(body: &[u8]) -> Error {
+    let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(report_field(body, code)));
+    explain_state(&state, format!("{message} {detail}").trim_end())
 }
