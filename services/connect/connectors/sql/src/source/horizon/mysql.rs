@@ -14,6 +14,8 @@ use crate::database::Connection;
 const CACHE_LIFETIME_SECONDS: f64 = 0.15;
 /// A statement that writes has one of these words, and so has what the server shows while one of its triggers runs.
 const WRITING_WORDS: [&str; 7] = ["call", "insert", "into", "load", "replace", "set", "update"];
+/// How much of a statement the server shows at least.
+const SHOWN_BYTES: usize = 100;
 
 /// The names of the running statements that may write.
 pub async fn writing_statements(connection: &mut Connection) -> Result<BTreeSet<String>> {
@@ -49,24 +51,26 @@ pub async fn transactions(connection: &mut Connection) -> Result<Option<BTreeSet
 
 /// The name of each statement, and the start of its text.
 async fn statements(connection: &mut Connection, age: Duration) -> Result<Vec<(String, String)>> {
-    let query = format!(
-        "SELECT id, LEFT(info, 1024) FROM information_schema.processlist \
-         WHERE info IS NOT NULL AND id <> CONNECTION_ID() AND time >= {}",
-        age.as_secs()
-    );
-    let rows = connection.query(&query).await?;
-    let statements = rows.iter().map(|row| {
-        let name = format!("the statement of connection {}", row.text(0).unwrap_or_default());
-        (name, String::from_utf8_lossy(row.bytes(1).unwrap_or_default()).into_owned())
+    // MySQL fails a query of `information_schema.processlist` while any statement has an emoji.
+    let rows = connection.query("SHOW PROCESSLIST").await?;
+
+    // It has Id at 0, Time at 5 and Info at 7.
+    let old_enough = rows.iter().filter(|row| row.integer(5).is_none_or(|time| time.unsigned_abs() >= age.as_secs()));
+    let statements = old_enough.filter_map(|row| {
+        let name = format!("the statement of connection {}", row.text(0)?);
+        Some((name, String::from_utf8_lossy(row.bytes(7)?).into_owned()))
     });
     Ok(statements.collect())
 }
 
 fn may_write(statement: &str) -> bool {
     let unquoted = statement.split('`').step_by(2);
-    let mut words =
-        unquoted.flat_map(|text| text.split(|character: char| !character.is_alphanumeric() && character != '_'));
-    words.any(|word| WRITING_WORDS.iter().any(|writing| word.eq_ignore_ascii_case(writing)))
+    let is_separator = |character: char| !character.is_alphanumeric() && character != '_';
+    let words: Vec<_> = unquoted.flat_map(|text| text.split(is_separator)).collect();
+    let has = |wanted: &str| words.iter().any(|word| word.eq_ignore_ascii_case(wanted));
+
+    // A long comment can hide the verb.
+    WRITING_WORDS.into_iter().any(has) || (statement.len() >= SHOWN_BYTES && !has("select"))
 }
 
 #[cfg(test)]
@@ -76,6 +80,7 @@ mod tests {
     #[test]
     fn a_query_does_not_hold_the_source_back() {
         assert!(may_write("/* job */ Insert t VALUES (1)") && may_write("UPDATE`t`SET`n`=1"));
+        assert!(may_write(&format!("/* {}", "x".repeat(SHOWN_BYTES))));
         assert!(!may_write("SELECT t.`set`, updated_at FROM inserts t"));
     }
 }
