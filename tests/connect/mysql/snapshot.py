@@ -205,7 +205,7 @@ def commits_in_progress_are_exact_without_gtids(it):
 
 
 def an_xa_commit_that_is_not_visible_yet_is_not_undone(it: Capture) -> None:
-    """A wait for a replica holds MariaDB's commit after it is logged. A chunk then sent the old row after the update."""
+    """A wait for a replica holds MariaDB's commit after it is logged. A chunk then sent the old row."""
     if not it.is_mariadb:
         return
     it.fill("items", [1])
