@@ -19,6 +19,7 @@ class BinlogRun(Run):
         self.maintenance = BinlogMaintenance(seed, source == "mariadb")
         self.capture_keys |= database.capture(self.name) | {
             "database.include.list": self.schema, "database.user": self.name, "database.ssl.mode": "disabled",
+            "cascade.handling.mode": "repair",
             "table.include.list": rf"{self.schema}\.(t|_accounts_.*|{'|'.join(TABLES)})"}
 
         database.sql(f"CREATE DATABASE {self.schema}")

@@ -5,6 +5,8 @@ import json
 from capture import Capture
 from databases import MySql
 
+REPAIR = {"cascade.handling.mode": "repair"}
+
 
 def create_child(it: Capture, table: str, parent: str, actions: str) -> None:
     """Its rows 1 to 3 refer to those of the parent."""
@@ -50,6 +52,8 @@ def a_cascade_is_repaired_through_tables_that_are_not_captured(it: Capture) -> N
 
     with it.stopped():
         it.sql("DELETE FROM shop.owners WHERE id = 1")
+    it.expect_status("FAILED", f"{it.name}.deleted", "cascade.handling.mode=repair")
+    it.put(REPAIR)
     it.expect_equal(*children)
     assert it.copy("deleted") == [(2, 2)]
 
@@ -59,7 +63,7 @@ def a_foreign_key_counts_at_its_place_in_the_binlog(it: Capture) -> None:
     it.fill("items", [1, 2, 3])
     it.sql("CREATE TABLE brief LIKE items", "INSERT INTO brief VALUES (1, 1), (2, 2)",
            "CREATE TABLE late LIKE items", "INSERT INTO late VALUES (2, 2)")
-    it.start({"table.exclude.list": ".*goods"})
+    it.start(REPAIR | {"table.exclude.list": ".*goods"})
     it.catch_up()
 
     key = "FOREIGN KEY (n) REFERENCES {} (id) ON DELETE CASCADE".format
@@ -77,7 +81,7 @@ def a_cascade_into_a_table_without_a_key_stops_the_task(it: Capture) -> None:
     it.fill("items", [1, 2])
     it.sql("CREATE TABLE notes (n int, FOREIGN KEY (n) REFERENCES items (id) ON DELETE CASCADE)",
            "INSERT INTO notes VALUES (1)")
-    it.start()
+    it.start(REPAIR)
     it.expect("r1 r2")
 
     it.sql("DELETE FROM items WHERE id = 1")
@@ -92,7 +96,7 @@ def offsets_without_foreign_keys_are_completed(it: Capture) -> None:
         return
     it.fill("items", [1, 2, 3])
     create_child(it, "children", "items", "ON DELETE CASCADE")
-    it.start()
+    it.start(REPAIR)
     it.catch_up()
 
     with it.stopped():

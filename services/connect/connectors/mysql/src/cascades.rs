@@ -4,6 +4,7 @@
 //! and does not show whether any row referred to it.
 //!
 //! * A table is repaired after each logged change that can reach it, through any number of tables, captured or not.
+//! * A repair sends no deletes to the table's topic. So a change that can remove rows first needs the operator's consent.
 //! * What is unknown about a table is assumed to cascade.
 //!
 //! Deliberately absent: records for the cascaded changes themselves, which would need the rows of every child.
@@ -12,10 +13,10 @@ mod graph;
 
 use std::collections::BTreeSet;
 
-use highwater_connect_api::{Result, WarningKind};
+use highwater_connect_api::{Error, Result, WarningKind};
 
 pub use self::graph::Effect;
-use self::graph::{Columns, Damage, Graph};
+use self::graph::{Columns, Graph};
 use crate::binlog::{Operation, Rows};
 use crate::connection::{DENIED, MISSING};
 use crate::definitions;
@@ -59,9 +60,9 @@ impl Cascades {
         rows: &Rows,
         snapshot: Option<&Progress>,
         shared: &mut Shared,
-    ) {
+    ) -> Result<()> {
         if !self.graph.is_parent(name) {
-            return;
+            return Ok(());
         }
 
         let definition = shared.history.catalog().table(name);
@@ -75,13 +76,19 @@ impl Cascades {
             let changed = readable.and_then(|table| changed_columns(table, table_map, &rows.images));
             Effect::Update(changed.map_or(Columns::Unknown, Columns::Known))
         } else {
-            return;
+            return Ok(());
         };
-        self.handle_effect(name, effect, snapshot, shared);
+        self.handle_effect(name, effect, snapshot, shared)
     }
 
     /// Repairs the captured tables that a change of `parent` can reach.
-    pub fn handle_effect(&self, parent: &TableName, effect: Effect, snapshot: Option<&Progress>, shared: &mut Shared) {
+    pub fn handle_effect(
+        &self,
+        parent: &TableName,
+        effect: Effect,
+        snapshot: Option<&Progress>,
+        shared: &mut Shared,
+    ) -> Result<()> {
         // A view without a lock may lack the transactions that were committing when it began.
         let is_in_later_views = !shared.overlay.as_ref().is_some_and(Overlay::has_reached_uncertain);
 
@@ -93,13 +100,20 @@ impl Cascades {
 
             let table = child.to_string();
             let reason = format!("a change of {parent} can cascade into it without an event in the binlog");
-            match damage {
-                Damage::Deletes => shared.incremental.note_extra_rows(&table, &reason),
-                Damage::Updates => {
-                    shared.incremental.note_missing_rows(&table, &format!("Table {table} may differ, since {reason}."));
-                }
+            if damage.removes_keys && !shared.settings.accepts_cascades(&table) {
+                return Err(Error::config(format_args!("table {table} may have lost rows, since {reason}")).with_remedy(
+                    "Set cascade.handling.mode=repair: Highwater's sinks then delete such rows, and other consumers \
+                     keep them. If its copies may differ, add the table to repair.exclude.list instead.",
+                ));
+            }
+
+            if damage.has_updates {
+                shared.incremental.note_missing_rows(&table, &format!("Table {table} may differ, since {reason}."));
+            } else {
+                shared.incremental.note_extra_rows(&table, &reason);
             }
         }
+        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The configuration keys, and their parsing into checked settings.
 
-use highwater_connect_api::{Access, Config, Context, Importance, Key, KeyType, Problem};
-use highwater_connect_capture::{Common, Filter, with_common_keys};
+use highwater_connect_api::{Access, Config, Context, Importance, Key, KeyType, Pattern, Problem};
+use highwater_connect_capture::{Common, Filter, patterns, with_common_keys};
 use highwater_connect_net::allowed_path;
 use highwater_connect_sql::mysql_login::{Login, Tls};
 
@@ -79,6 +79,12 @@ const OWN_KEYS: &[Key] = &[
     Key::new("enable.time.adjuster", KeyType::Boolean, "Whether years below 100 are moved to 1970 to 2069.")
         .default("false"),
     Key::new(
+        "cascade.handling.mode",
+        KeyType::Choice(&["fail", "repair"]),
+        "What follows a cascade that is not logged and can remove rows. A repair removes them only in Highwater's sinks.",
+    )
+    .default("fail"),
+    Key::new(
         "zero.date.handling.mode",
         KeyType::Choice(&["fail", "substitute"]),
         "Whether a date such as `0000-00-00` is an error, or becomes null, the column's default or 1970-01-01.",
@@ -143,6 +149,7 @@ pub struct Settings {
     pub common: Common,
     pub snapshot_mode: SnapshotMode,
     databases: Filter,
+    unrepaired: Vec<Pattern>,
     tls: Tls,
 }
 
@@ -173,6 +180,7 @@ impl Settings {
                 _ => SnapshotMode::NoData,
             },
             databases: Filter::new(config, "database")?,
+            unrepaired: patterns("repair.exclude.list", config.list("repair.exclude.list"))?,
             tls: tls(config, access)?,
         })
     }
@@ -208,6 +216,12 @@ impl Settings {
     /// Whether a table's rows are decoded, for records or as signals.
     pub fn decodes(&self, name: &TableName) -> bool {
         self.captures(name) || self.common.is_signal_table(&name.to_string())
+    }
+
+    /// Whether the operator accepts that a table's topic lacks the deletes of cascades.
+    pub fn accepts_cascades(&self, table: &str) -> bool {
+        self.common.config.string("cascade.handling.mode") == "repair"
+            || self.unrepaired.iter().any(|pattern| pattern.selects(table))
     }
 
     /// Whether the initial snapshot reads a table.

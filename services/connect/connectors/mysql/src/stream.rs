@@ -277,7 +277,7 @@ impl Emitter<'_> {
             return Ok(false);
         }
 
-        self.cascades.handle_rows(&map.name, &map.body, rows, self.snapshot.as_deref(), self.shared);
+        self.cascades.handle_rows(&map.name, &map.body, rows, self.snapshot.as_deref(), self.shared)?;
         Ok(true)
     }
 

@@ -24,16 +24,17 @@ pub enum Columns {
 }
 
 /// What cascades may have done to a table.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Damage {
-    Deletes,
-    /// Updates, and perhaps deletes too.
-    Updates,
+#[derive(Clone, Copy, Default)]
+pub struct Damage {
+    pub has_updates: bool,
+    /// Whether rows are deleted, or have other keys now.
+    pub removes_keys: bool,
 }
 
 struct Link {
     child: TableName,
     columns: Columns,
+    is_in_key: bool,
     parent_columns: Columns,
     on_delete: Option<Reaction>,
     reacts_to_updates: bool,
@@ -61,7 +62,7 @@ impl Graph {
 
     /// The tables that an effect on `origin` can change in turn. That is also `origin` if it refers to itself.
     pub fn reach<'a>(&'a self, origin: &'a TableName, effect: Effect) -> BTreeMap<&'a TableName, Damage> {
-        let mut reached = BTreeMap::new();
+        let mut reached = BTreeMap::<_, Damage>::new();
         let mut followed = BTreeSet::new();
         let mut pending = match effect {
             Effect::Delete => vec![(origin, None)],
@@ -72,19 +73,20 @@ impl Graph {
         // Each entry has the updated columns, or none for a delete.
         while let Some((parent, updated)) = pending.pop() {
             for (index, link) in self.links(parent).iter().enumerate() {
-                let damage = match (&updated, link.on_delete) {
-                    (None, Some(Reaction::Cascade)) => Damage::Deletes,
-                    (None, Some(Reaction::SetNull)) => Damage::Updates,
-                    (Some(columns), _) if link.reacts_to_update_of(columns) => Damage::Updates,
+                let updates = match (&updated, link.on_delete) {
+                    (None, Some(Reaction::Cascade)) => false,
+                    (None, Some(Reaction::SetNull)) => true,
+                    (Some(columns), _) if link.reacts_to_update_of(columns) => true,
                     (None, None) | (Some(_), _) => continue,
                 };
-                if !followed.insert((parent, index, damage)) {
+                if !followed.insert((parent, index, updates)) {
                     continue;
                 }
 
-                let worst = reached.entry(&link.child).or_insert(damage);
-                *worst = damage.max(*worst);
-                pending.push((&link.child, (damage == Damage::Updates).then(|| link.columns.clone())));
+                let damage = reached.entry(&link.child).or_default();
+                damage.has_updates |= updates;
+                damage.removes_keys |= !updates || link.is_in_key;
+                pending.push((&link.child, updates.then(|| link.columns.clone())));
             }
         }
         reached
@@ -98,12 +100,16 @@ impl Graph {
 impl Link {
     fn new(catalog: &Catalog, child: &TableName, key: &ForeignKey) -> Self {
         let parent_columns = match catalog.table(&key.parent) {
-            Some(parent) if key.parent_columns.is_empty() => Columns::Known(parent.primary_key().into_iter().collect()),
+            Some(parent) if key.parent_columns.is_empty() => Columns::of_primary_key(parent),
             parent => Columns::named(parent, &key.parent_columns),
         };
+        let table = catalog.table(child);
+        let columns = Columns::named(table, &key.columns);
+        let primary_key = table.map_or(Columns::Unknown, Columns::of_primary_key);
         Self {
             child: child.clone(),
-            columns: Columns::named(catalog.table(child), &key.columns),
+            is_in_key: columns.overlap(&primary_key),
+            columns,
             parent_columns,
             on_delete: key.on_delete,
             reacts_to_updates: key.on_update.is_some(),
@@ -116,6 +122,10 @@ impl Link {
 }
 
 impl Columns {
+    fn of_primary_key(table: &TableDefinition) -> Self {
+        Self::Known(table.primary_key().into_iter().collect())
+    }
+
     /// The columns that have or had these names, since a key is not updated when its columns are renamed.
     fn named(table: Option<&TableDefinition>, names: &[String]) -> Self {
         let Some(table) = table else { return Self::Unknown };
@@ -149,14 +159,13 @@ mod tests {
 
     const PARENT: &str = "CREATE TABLE p (id INT KEY, code INT UNIQUE, note TEXT)";
 
-    /// Expects the tables that an effect on `shop.p` reaches, with `-` if they only lose rows.
+    /// Expects the tables that an effect on `shop.p` reaches, with `-` if they may lose keys.
     #[track_caller]
     fn check(server: Server, script: &str, effect: Effect, expected: &str) {
         let (catalog, _) = run(&session(server), &format!("{PARENT}; {script}")).unwrap();
         let graph = Graph::new(&catalog, &catalog.existing().map(|(name, _)| name.clone()).collect());
-        let describe = |(name, damage): (&TableName, Damage)| match damage {
-            Damage::Deletes => format!("-{}", name.table),
-            Damage::Updates => name.table.clone(),
+        let describe = |(name, damage): (&TableName, Damage)| {
+            format!("{}{}", if damage.removes_keys { "-" } else { "" }, name.table)
         };
         let parent = TableName::new("shop", "p");
         let reached: Vec<_> = graph.reach(&parent, effect).into_iter().map(describe).collect();
@@ -199,7 +208,8 @@ mod tests {
             ("CREATE TABLE u LIKE t; DROP TABLE t", ""),
             ("CREATE TABLE q LIKE p; RENAME TABLE p TO old, q TO p", ""),
             ("RENAME TABLE p TO q; ALTER TABLE q RENAME p", "t"),
-            ("RENAME TABLE t TO u; ALTER TABLE u SHUFFLE", "u"),
+            ("RENAME TABLE t TO u; ALTER TABLE u SHUFFLE", "-u"),
+            ("ALTER TABLE t ADD PRIMARY KEY (p)", "-t"),
         ] {
             check(MYSQL, &format!("{child}; {ddl}"), update(1), expected);
         }

@@ -210,7 +210,7 @@ impl Emitter<'_> {
         let only_inserts = verb(sql) == "insert" && !mentions(sql, "update");
         if let Some(parent) = target.as_ref().filter(|_| !only_inserts) {
             self.cascades.update(self.shared).await?;
-            self.cascades.handle_effect(parent, Effect::Any, self.snapshot.as_deref(), self.shared);
+            self.cascades.handle_effect(parent, Effect::Any, self.snapshot.as_deref(), self.shared)?;
         }
 
         let database = statement.database.as_str();
