@@ -12,6 +12,7 @@ ENCODINGS = ["UTF-8", "UTF-8", "US-ASCII", "ISO-8859-1", "UTF-16", "UTF-16BE", "
 BITS = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
 LOGICAL = {"Date": "int32", "Time": "int32", "Timestamp": "int64", "Decimal": "bytes"}
 WORDS = ["", "a", "two words", 'q"uote', "back\\slash", "line\nbreak\t\x01\x7f", "é", "名前", "😀", "/", "x" * 40]
+QUOTED = ["12", "-300", "12.50", "true"]
 HEADER_TOKENS = ["true", "false", "null", "abc", " ", "-", "1.0", "1e3", "2.5", "1e39", "1e309", "+7", "007", "1.",
                  "2030-01-31", "2030-13-45", "1500-02-29", "12:30:00.250Z", "2030-01-31T12:30:00.250Z", "0x10",
                  "9223372036854775808", '"a b"', '"a\\"b"', '"2030-01-31"', '"a, b"', '""', "10.0.0.1"]
@@ -46,7 +47,8 @@ class Cases(random.Random):
     def json(self, has_schemas):
         return {"class": CONNECT + "json.JsonConverter", "schemas.enable": str(has_schemas).lower(),
                 "decimal.format": self.choice(["BASE64", "numeric"]),
-                "replace.null.with.default": self.choice(["true", "false"])}
+                "replace.null.with.default": self.choice(["true", "false"]),
+                "drop.unknown.fields": self.choice(["true", "true", "true", "false"])}
 
     def envelope(self):
         schema = None if self.random() < 0.03 else self.schema(3)
@@ -143,7 +145,7 @@ class Cases(random.Random):
             return [self.anything(depth - 1) for _ in range(self.randrange(4))]
         if kind == 6:
             return {key: self.anything(depth - 1) for key in self.keys()}
-        return [None, self.random() < 0.5, self.integer(70), self.real(), self.choice(WORDS)][kind]
+        return [None, self.random() < 0.5, self.integer(70), self.real(), self.choice(WORDS + QUOTED)][kind]
 
     def keys(self):
         return self.choice([sorted(self.sample("abcdefghijklmno", self.randrange(4))), [self.choice(WORDS)]])

@@ -10,6 +10,7 @@ import sys
 from collections import Counter, defaultdict
 
 from cases import case
+from changes import changed_value
 
 CLASSES = 22
 SHOWN = 8
@@ -83,11 +84,13 @@ def difference(steps, java, ours):
     return None
 
 
-def verdict(steps, java, ours):
+def verdict(steps, record, java, ours):
     if outcome(java) == outcome(ours) != "returned":
         return outcome(java)
     java, ours = exact(java), exact(ours)
-    return (difference(steps, java, ours) or "different") if unequal(java, ours) else "returned"
+    if not unequal(java, ours):
+        return "returned"
+    return difference(steps, java, ours) or changed_value(steps, record, ours, unequal(java, ours)) or "different"
 
 
 def main(program, count, seed):
@@ -99,7 +102,7 @@ def main(program, count, seed):
     total, by_class = Counter(), defaultdict(Counter)
     for one, all_java, all_ours in zip(cases, results(judge, cases), results([program], cases), strict=True):
         for record, java, ours in zip(one["records"], all_java, all_ours, strict=True):
-            found = verdict(one["steps"], java, ours)
+            found = verdict(one["steps"], record, java, ours)
             total[found] += 1
             for name in classes(one["steps"]):
                 by_class[name][found] += 1

@@ -71,17 +71,35 @@ def a_skipped_record_is_shown_until_it_is_acknowledged(broker: Broker, worker: W
     wait_for_warning(worker, "numbers", "skipped_record", "offset 3 of numbers-0")
 
 
-def any_worker_shows_and_acknowledges_a_changed_value(broker: Broker, worker: Worker) -> None:
-    write(broker, "wide", str(2**64 - 1))
-    start_sink(worker, "wide", {"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"})
-    wait_for_file(worker, "wide", "-1")
-    wait_for_warning(worker, "wide", "other", "out of range")
+def wait_for_failure(worker: Worker, name: str, text: str) -> None:
+    wait_for(lambda: f"'{text}' in {worker.status(name)}",
+             lambda: any(text in task.get("trace", "") for task in worker.status(name)["tasks"]))
+
+
+def a_value_is_kept_or_stops_its_sink(broker: Broker, worker: Worker) -> None:
+    """An unsigned id was once written as -1, and a cast dropped the high bits."""
+    wide = f'{{"id":{2**64 - 1},"n":1}}'
+    write(broker, "wide", f'{wide} {{"id":2,"n":3000000000}} {{"id":3,"n":3}}')
+    keys = {"value.converter": "JsonConverter", "value.converter.schemas.enable": "false", "format": "jsonl",
+            "transforms": "cast", "transforms.cast.type": "Cast$Value", "transforms.cast.spec": "n:int32"}
+    start_sink(worker, "wide", keys)
+    wait_for_failure(worker, "wide", "field 'n': this int64 is outside the range of int32")
+    path = worker.dir / "wide"
+    assert not path.exists() or set(path.read_text().split()) <= {wide}
+
+    start_sink(worker, "wide", keys | {"errors.tolerance": "all", "file": "tolerant"})
+    wait_for_file(worker, "tolerant", f'{wide} {{"id":3,"n":3}}')
+
+
+def any_worker_shows_and_acknowledges_a_warning(broker: Broker, worker: Worker) -> None:
+    wait_for_warning(worker, "wide", "skipped_record", "outside the range")
     wait_for("committed offset", lambda: worker.call("GET", "/connectors/wide/offsets")["offsets"])
+    subject = worker.status("wide")["tasks"][0]["warnings"][0]["subject"]
 
     with Worker(broker.bootstrap) as other:
-        wait_for("warning on the other worker", lambda: "out of range" in str(other.status("wide")))
+        wait_for("warning on the other worker", lambda: "outside the range" in str(other.status("wide")))
         assert other.request("DELETE", "/connectors/absent/warnings").status_code == 404
-        assert other.call("DELETE", "/connectors/wide/warnings?subject=JsonConverter") == {"acknowledged": 1}
+        assert other.call("DELETE", f"/connectors/wide/warnings?subject={subject}") == {"acknowledged": 1}
         wait_for("end of the warning", lambda: "warnings" not in str(worker.status("wide")))
         other.stop()
     worker.call("DELETE", "/connectors/wide")
@@ -240,7 +258,8 @@ def main() -> None:
         keys_turn_routes_off(broker)
         an_unknown_filter_is_rejected(worker)
         a_skipped_record_is_shown_until_it_is_acknowledged(broker, worker)
-        any_worker_shows_and_acknowledges_a_changed_value(broker, worker)
+        a_value_is_kept_or_stops_its_sink(broker, worker)
+        any_worker_shows_and_acknowledges_a_warning(broker, worker)
         a_source_skips_a_record_that_is_too_large(broker, worker)
         a_sink_reports_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)

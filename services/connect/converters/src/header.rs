@@ -1,4 +1,6 @@
 //! `SimpleHeaderConverter`: values as text, and a type inferred from the text.
+//!
+//! Unlike in Java, a type is inferred only if its value is written as the same text again. `007` and `1.10` stay text.
 
 mod infer;
 mod scalar;
@@ -12,6 +14,7 @@ use highwater_calendar::java::{print_date, print_time, print_timestamp};
 use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Data, Description, HeaderConverter, Result, Setup};
 
+use self::scalar::Inferred;
 use crate::Local;
 use crate::java::{Typed, join};
 
@@ -45,24 +48,12 @@ impl HeaderConverter for SimpleHeaderConverter {
     }
 
     fn decode(&mut self, bytes: Option<&Bytes>) -> Result<Data> {
-        let Some((kind, value)) = bytes.and_then(|bytes| infer::parse(&String::from_utf8_lossy(bytes))) else {
-            return Ok(Data::NULL);
+        let Some(bytes) = bytes else { return Ok(Data::NULL) };
+        let (kind, value) = match str::from_utf8(bytes) {
+            Ok(text) => literal(text).unwrap_or_else(|| (Kind::String, Value::String(text.to_owned()))),
+            Err(_) => (Kind::Bytes, Value::Bytes(bytes.clone())),
         };
         Ok(Data { schema: Some(self.schema(kind)), value })
-    }
-
-    /// Arrays and maps are not checked, since equal ones have many spellings.
-    fn alters(&self, bytes: &[u8]) -> bool {
-        let Ok(text) = str::from_utf8(bytes) else { return true };
-        let Some((_, value)) = infer::parse(text) else { return false };
-
-        match value {
-            Value::String(_) | Value::Boolean(_) | Value::Array(_) | Value::Map(_) => false,
-            Value::Date(days) => print_date(i64::from(days) * DAY_MS) != text,
-            Value::Time(ms) => print_time(ms.into()) != text,
-            Value::Timestamp(ms) => print_timestamp(ms) != text,
-            number => !is_spelling_of(text, number),
-        }
     }
 }
 
@@ -77,11 +68,28 @@ impl SimpleHeaderConverter {
     }
 }
 
-/// Whether `number` prints as `text`. An equal value is not enough: `1.10` and `1.1` may be versions.
-fn is_spelling_of(text: &str, number: Value) -> bool {
-    let mut bytes = Vec::new();
-    Typed::of(&Data::schemaless(number)).write_scalar(&mut bytes);
-    bytes == text.as_bytes()
+/// The value that is written as `text`, unless that is a string.
+fn literal(text: &str) -> Option<Inferred> {
+    let (kind, value) = infer::parse(text)?;
+    let data = Data::schemaless(value);
+
+    let mut written = Vec::new();
+    write(Typed::of(&data), &mut written);
+    let is_same = match data.value {
+        Value::Array(_) | Value::Map(_) => written.into_iter().eq(without_spacing(text)),
+        Value::Timestamp(ms) => print_timestamp(ms) == text,
+        _ => written == text.as_bytes(),
+    };
+    is_same.then_some((kind, data.value))
+}
+
+/// The bytes of `text`, without the white space outside of quotes.
+fn without_spacing(text: &str) -> impl Iterator<Item = u8> {
+    let mut is_quoted = false;
+    text.bytes().filter(move |&byte| {
+        is_quoted ^= byte == b'"';
+        is_quoted || !byte.is_ascii_whitespace()
+    })
 }
 
 fn write(typed: Typed<'_>, out: &mut Vec<u8>) {
@@ -94,7 +102,7 @@ fn write(typed: Typed<'_>, out: &mut Vec<u8>) {
         }),
         Value::Struct(_) | Value::Union(..) => {
             join(typed.fields(), b"{", b",", b"}", out, |(field, mut value), out| {
-                if let (Value::Null, Some(default)) = (value.value, &field.ty.default) {
+                if let (Value::Null, Some(default), false) = (value.value, &field.ty.default, field.ty.optional) {
                     value.value = default;
                 }
                 write_quoted(field.name.as_bytes(), out);
@@ -103,7 +111,7 @@ fn write(typed: Typed<'_>, out: &mut Vec<u8>) {
             })
         }
         _ => match typed.instant_ms() {
-            Some(ms) => out.extend_from_slice(instant(ms).as_bytes()),
+            Some(ms) => out.extend_from_slice(instant(ms, typed.value).as_bytes()),
             None => typed.write_scalar(out),
         },
     }
@@ -130,10 +138,10 @@ fn write_quoted(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// Java chooses the form by the instant, not by its type.
-fn instant(ms: i64) -> String {
-    match ms {
-        ..DAY_MS => print_time(ms),
+/// As in Java, an instant at midnight is a date. Java also takes every instant before 1970-01-02 for a time of day.
+fn instant(ms: i64, value: &Value) -> String {
+    match value {
+        Value::Time(_) if ms < DAY_MS => print_time(ms),
         _ if ms % DAY_MS == 0 => print_date(ms),
         _ => print_timestamp(ms),
     }
@@ -143,20 +151,44 @@ fn instant(ms: i64) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_header_is_altered_only_if_it_loses_information() {
-        let converter = SimpleHeaderConverter { recent: VecDeque::new() };
-        for text in ["007", "007.0", "1.0", "1.10", "+4930123", "1,2", "12:30", "12e3", "1700000000.123", "2030-13-45"]
-        {
-            assert!(converter.alters(text.as_bytes()), "{text}");
-        }
-        assert!(converter.alters(&[0xff]));
+    fn decode(bytes: &[u8]) -> Data {
+        SimpleHeaderConverter { recent: VecDeque::new() }.decode(Some(&Bytes::copy_from_slice(bytes))).unwrap()
+    }
 
-        let numbers = ["7", "-7", "1.5", "18446744073709551615"];
-        let instants = ["1969-12-31", "12:30:00.000Z", "2030-01-02T00:00:00.000Z"];
-        let others = ["", "null", "true", "1.2.3", "2030-01-02T03:04:05Z", "[1, 2]"];
+    #[test]
+    fn a_header_that_would_not_be_written_again_stays_as_it_is() {
+        let numbers = ["007", "007.0", "1.0", "1.10", "+4930123", "1,2", "12e3", "1700000000.123", " 7"];
+        let instants = ["12:30", "2030-13-45", "25:00:00.000Z", "2030-01-02T03:04:05Z"];
+        let others = ["", "null", "1.2.3", "[007]", "[1] and more", "[1.5,16777217]", "{1:2,1:3}", r#"["a, ,b"]"#];
         for text in numbers.into_iter().chain(instants).chain(others) {
-            assert!(!converter.alters(text.as_bytes()), "{text}");
+            assert_eq!(decode(text.as_bytes()).value, Value::String(text.into()));
+        }
+        assert_eq!(decode(b"\xff7").value, Value::Bytes(Bytes::from_static(b"\xff7")));
+    }
+
+    #[test]
+    fn other_headers_get_a_type() {
+        for (text, kind) in [
+            ("-7", "int8"),
+            ("1.5", "float32"),
+            ("18446744073709551615", "decimal"),
+            ("true", "boolean"),
+            ("1969-12-31", "date"),
+            ("12:30:00.000Z", "time"),
+            ("2030-01-02T00:00:00.000Z", "timestamp"),
+            ("1969-12-31T12:30:00.000Z", "timestamp"),
+            ("[1, 2]", "array"),
+            (r#"{"a b": 1}"#, "map"),
+        ] {
+            assert_eq!(decode(text.as_bytes()).value.kind_name(), kind, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_instant_before_1970_keeps_its_date() {
+        let mut converter = SimpleHeaderConverter { recent: VecDeque::new() };
+        for text in ["1969-12-31", "1969-12-31T12:30:00.000Z"] {
+            assert_eq!(converter.encode(&decode(text.as_bytes())).unwrap().unwrap(), text);
         }
     }
 }

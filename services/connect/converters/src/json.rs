@@ -11,6 +11,7 @@ mod decode;
 mod encode;
 mod lexer;
 mod reader;
+mod scalar;
 mod schema;
 #[cfg(test)]
 mod tests;

@@ -1,10 +1,11 @@
 //! Connect's converters between values and bytes.
 //!
-//! Kafka's own converters behave as Java's do, including which inputs they reject. The [`json`] module also serves the
-//! connectors that read or write JSON themselves.
+//! Kafka's own converters behave as Java's do, except that they never change a value: they keep it, or fail its
+//! record. The modules [`json`] and [`dates`] also serve connectors and transforms.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod dates;
 mod header;
 mod java;
 pub mod json;
@@ -13,12 +14,22 @@ mod registry;
 mod string;
 
 use bytes::Bytes;
-use highwater_connect_api::{Converter, Data, Description, HeaderConverter, Pending, Plugin, Result, Setup};
+use highwater_connect_api::{
+    Converter, Data, Description, HeaderConverter, Key, KeyType, Pending, Plugin, Result, Setup,
+};
 
 use self::header::SimpleHeaderConverter;
 use self::json::JsonConverter;
 use self::primitive::{Binary, ByteArrayConverter};
 use self::string::StringConverter;
+
+/// The key of the converters whose payloads can have more than their schema.
+const DROP_UNKNOWN_FIELDS: Key = Key::new(
+    "drop.unknown.fields",
+    KeyType::Boolean,
+    "Whether a member that the schema lacks is left out. Otherwise it is an error of its record, unless it is null.",
+)
+.default("false");
 
 /// The converters of keys and values.
 pub fn converters() -> Vec<Plugin<dyn Converter>> {
@@ -57,6 +68,10 @@ trait Local: HeaderConverter + Sized + 'static {
     const DESCRIPTION: Description;
 
     fn create(setup: &Setup) -> Result<Self>;
+
+    fn create_for_headers(setup: &Setup) -> Result<Self> {
+        Self::create(setup)
+    }
 }
 
 fn converter<T: Local>() -> Plugin<dyn Converter> {
@@ -64,7 +79,7 @@ fn converter<T: Local>() -> Plugin<dyn Converter> {
 }
 
 fn header_converter<T: Local>() -> Plugin<dyn HeaderConverter> {
-    Plugin { description: T::DESCRIPTION, create: |setup| Ok(Box::new(T::create(setup)?)) }
+    Plugin { description: T::DESCRIPTION, create: |setup| Ok(Box::new(T::create_for_headers(setup)?)) }
 }
 
 /// A [`Local`] converter for keys and values.

@@ -15,7 +15,7 @@ mod omissions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,8 +32,9 @@ use highwater_formats::registry_client::{self, Call, Closure, Definition, Versio
 use highwater_formats::{ParsedSchema, SchemaType};
 
 use self::client::Registry;
+use crate::DROP_UNKNOWN_FIELDS;
 
-/// The most topics for which a schema's id, or a warning, is remembered.
+/// The most topics for which a schema's id is remembered.
 const TOPICS_MAX: usize = 4096;
 /// The most pairs of a topic and an id whose schema is remembered for reading.
 const READ_IDS_MAX: usize = 65_536;
@@ -52,8 +53,7 @@ struct RegistryConverter {
     registry: Registry,
     side: Side,
     warnings: Warnings,
-    /// The topics that have had a warning about an undeclared property.
-    warned_topics: BTreeSet<String>,
+    drops_unknown_fields: bool,
     subjects: Subjects,
     choice: Choice,
     rejects_encryption_rules: bool,
@@ -119,7 +119,7 @@ impl RegistryConverter {
             registry: Registry::new(setup)?,
             side: setup.side,
             warnings: setup.warnings.clone(),
-            warned_topics: BTreeSet::new(),
+            drops_unknown_fields: language == SchemaType::Json && setup.config.boolean(DROP_UNKNOWN_FIELDS.name),
             subjects: Subjects::of(setup)?,
             choice: Choice::of(&setup.config, setup.is_trial),
             rejects_encryption_rules: setup.config.boolean("reject.encryption.rules"),
@@ -295,24 +295,11 @@ impl RegistryConverter {
         }
 
         let (value, dropped) = decoding.decode_with_dropped(payload)?;
-        if let Some(property) = dropped {
-            self.note_undeclared(topic, &property);
+        if let Some(property) = dropped.filter(|_| !self.drops_unknown_fields) {
+            return Err(Error::data(format_args!("the JSON Schema does not declare the property '{property:.100}'"))
+                .with_remedy("Declare it in the producer's schema, or set the converter's drop.unknown.fields=true."));
         }
         Ok(Data::new(decoding.schema(), value))
-    }
-
-    /// Warns once for each topic: all its records may have the property, and the worker stores each lasting warning.
-    fn note_undeclared(&mut self, topic: &str, property: &str) {
-        if self.warned_topics.len() == TOPICS_MAX || self.warned_topics.contains(topic) {
-            return;
-        }
-        self.warned_topics.insert(topic.to_owned());
-
-        let message = format!(
-            "records of {topic} lose the properties that their JSON Schema does not declare, such as {property:?}. \
-             Declare them in the producer's schema, and send such records again"
-        );
-        self.warnings.raise_lasting(WarningKind::OmittedColumn, &self.topic_subject(topic), message);
     }
 
     async fn reader(&mut self, topic: &str, id: SchemaRef, indexes: Vec<usize>) -> Result<Rc<Reader>> {

@@ -1,4 +1,4 @@
-//! `Cast`, with the conversions of Java's numbers: an integer that is too large loses its high bits, with a warning.
+//! `Cast`. Losing a fraction or precision is its purpose, but a number beyond the target's range is an error.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -8,7 +8,6 @@ use highwater_calendar::{DAY_MS, java};
 use highwater_connect_api::model::{Decimal, Kind, Schema, Type, Value};
 use highwater_connect_api::{
     Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
-    WarningKind, Warnings,
 };
 use highwater_connect_converters::json::java_string;
 
@@ -37,7 +36,6 @@ struct Cast {
     spec: Spec,
     nulls: Nulls,
     schemas: SchemaCache<Arc<Schema>>,
-    warnings: Warnings,
 }
 
 enum Spec {
@@ -69,8 +67,12 @@ const TARGETS: [(&str, Target, Kind); 8] = [
     ("string", Target::String, Kind::String),
 ];
 
+/// The texts of booleans, in any case.
+const TRUE_TEXTS: [&str; 6] = ["true", "t", "yes", "y", "on", "1"];
+const FALSE_TEXTS: [&str; 6] = ["false", "f", "no", "n", "off", "0"];
+
 impl Cast {
-    fn create(Setup { config, side, warnings, .. }: &Setup) -> Result<Box<dyn Transform>> {
+    fn create(Setup { config, side, .. }: &Setup) -> Result<Box<dyn Transform>> {
         let pair = |item: &str| {
             let (field, target) =
                 item.split_once(':').ok_or_else(|| Problem::new("spec", "must be pairs field:type, or one type"))?;
@@ -80,27 +82,15 @@ impl Cast {
             [target] if !target.contains(':') => Spec::Whole(Target::named(target)?),
             pairs => Spec::Fields(pairs.iter().copied().map(pair).collect::<Result<_>>()?),
         };
-        Ok(Box::new(Self {
-            side: *side,
-            spec,
-            nulls: Nulls::new(config),
-            schemas: SchemaCache::default(),
-            warnings: warnings.clone(),
-        }))
+        Ok(Box::new(Self { side: *side, spec, nulls: Nulls::new(config), schemas: SchemaCache::default() }))
     }
 
     fn cast(&mut self, data: &mut Data) -> Result<()> {
-        let warnings = &self.warnings;
-        let cast = |target: &Target, name: &str, value: &mut Value, ty: Option<&Type>| {
-            target.cast_or_report(take(value), ty, || report_overflow(warnings, name, *target))
-        };
-
         let targets = match &self.spec {
             Spec::Fields(targets) => targets,
             Spec::Whole(target) => {
                 let schema = declared(data.schema.as_ref());
-                let name = if self.side == Side::Key { "the key" } else { "the value" };
-                data.value = cast(target, name, &mut data.value, schema.map(|schema| schema.root()))?;
+                data.value = target.cast(take(&mut data.value), schema.map(|schema| schema.root()))?;
                 let derive = |schema| self.schemas.get(schema, || whole_schema(schema, *target)).cloned();
                 data.schema = schema.map(derive).transpose()?;
                 return Ok(());
@@ -111,7 +101,7 @@ impl Cast {
             Fields::Map(mut entries) => {
                 for (name, target) in targets {
                     let value = entries.slot(name);
-                    *value = cast(target, name, value, None).map_err(in_field(name))?;
+                    *value = target.cast(take(value), None).map_err(in_field(name))?;
                 }
             }
             Fields::Struct(mut row) => {
@@ -121,7 +111,7 @@ impl Cast {
                     let Some(position) = layout.find(name) else { continue };
                     let value = &mut row.values[position];
                     let ty = &layout.fields()[position].ty;
-                    *value = cast(target, name, value, Some(ty)).map_err(in_field(name))?;
+                    *value = target.cast(take(value), Some(ty)).map_err(in_field(name))?;
                 }
                 data.schema = Some(self.schemas.get(layout.schema, || fields_schema(layout, targets))?.clone());
             }
@@ -138,15 +128,6 @@ impl Transform for Cast {
         }
         Ok(Some(record))
     }
-}
-
-fn report_overflow(warnings: &Warnings, name: &str, target: Target) {
-    let message = format!(
-        "Cast has changed a number in {name} that is outside the range of {}. Choose a wider type, and copy the \
-         records again.",
-        target.describe().0
-    );
-    warnings.raise_lasting(WarningKind::Other, &format!("Cast of {name}"), message);
 }
 
 fn whole_schema(schema: &Schema, target: Target) -> Result<Arc<Schema>> {
@@ -191,11 +172,6 @@ impl Target {
 
     /// Converts a value, which has the type `ty` if it has a schema.
     pub fn cast(self, value: Value, ty: Option<&Type>) -> Result<Value> {
-        self.cast_or_report(value, ty, || {})
-    }
-
-    /// Like [`cast`](Self::cast), and calls `report` for a number that is out of range.
-    fn cast_or_report(self, value: Value, ty: Option<&Type>, report: impl FnOnce()) -> Result<Value> {
         let from = value.kind_name();
         let cast = match (value, ty.map(|ty| &ty.kind)) {
             (Value::Null, _) => Some(Value::Null),
@@ -204,7 +180,10 @@ impl Target {
             }
             (Value::String(text), _) => self.parse(text),
             (value, _) if self == Self::String => text(value).map(Value::String),
-            (value, _) => self.convert(&value, report),
+            (value, _) => match Number::new(&value) {
+                Some(number) => return self.convert(&number).ok_or_else(|| self.out_of_range(from)),
+                None => None,
+            },
         };
         cast.ok_or_else(|| Error::data(format_args!("this {from} cannot be cast to {}", self.describe().0)))
     }
@@ -217,88 +196,86 @@ impl Target {
             Self::Int64 => Value::Int64(text.parse().ok()?),
             Self::Float32 => Value::Float32(parse_float(&text)?),
             Self::Float64 => Value::Float64(parse_float(&text)?),
-            Self::Boolean => Value::Boolean(text.eq_ignore_ascii_case("true")),
+            Self::Boolean => Value::Boolean(parse_boolean(&text)?),
             Self::String => Value::String(text),
         })
     }
 
-    fn convert(self, value: &Value, report: impl FnOnce()) -> Option<Value> {
-        let number = Number::new(value)?;
-        if !number.fits(self) {
-            report();
-        }
-
+    /// `None` if the number is out of range.
+    fn convert(self, number: &Number) -> Option<Value> {
         Some(match self {
-            Self::Int8 => Value::Int8(number.int as i8),
-            Self::Int16 => Value::Int16(number.int as i16),
-            Self::Int32 => Value::Int32(number.int),
-            Self::Int64 => Value::Int64(number.long),
-            Self::Float32 => Value::Float32(number.float),
-            Self::Float64 => Value::Float64(number.double),
-            Self::Boolean => Value::Boolean(number.long != 0),
-            Self::String => return None,
+            Self::Int8 => Value::Int8(number.whole?.try_into().ok()?),
+            Self::Int16 => Value::Int16(number.whole?.try_into().ok()?),
+            Self::Int32 => Value::Int32(number.whole?.try_into().ok()?),
+            Self::Int64 => Value::Int64(number.whole?.try_into().ok()?),
+            Self::Float32 if number.float.is_finite() == number.is_finite => Value::Float32(number.float),
+            Self::Float64 if number.double.is_finite() == number.is_finite => Value::Float64(number.double),
+            Self::Boolean if !number.double.is_nan() => Value::Boolean(number.double != 0.0),
+            Self::Float32 | Self::Float64 | Self::Boolean | Self::String => return None,
         })
+    }
+
+    fn out_of_range(self, from: &str) -> Error {
+        Error::data(format_args!("this {from} is outside the range of {}", self.describe().0))
+            .with_remedy("Choose a wider type, or skip such records with errors.tolerance=all.")
     }
 }
 
-/// A number as each of Java's types. None follows from another: floats saturate, and rounding twice is inexact.
+/// A number as each kind of target. None follows from another, since rounding twice is inexact.
 struct Number {
-    int: i32,
-    long: i64,
+    /// Without its fraction. `None` or saturated beyond 128 bits.
+    whole: Option<i128>,
     float: f32,
     double: f64,
+    is_finite: bool,
 }
 
 impl Number {
     fn new(value: &Value) -> Option<Self> {
-        let integer = |long: i64| Self { int: long as i32, long, float: long as f32, double: long as f64 };
-        let real = |double: f64| Self { int: double as i32, long: double as i64, float: double as f32, double };
         Some(match *value {
-            Value::Boolean(value) => integer(value.into()),
-            Value::Int8(value) => integer(value.into()),
-            Value::Int16(value) => integer(value.into()),
-            Value::Int32(value) | Value::Date(value) | Value::Time(value) => integer(value.into()),
-            Value::Int64(value) | Value::Timestamp(value) => integer(value),
-            Value::Float32(value) => real(value.into()),
-            Value::Float64(value) => real(value),
+            Value::Boolean(value) => Self::integer(value.into()),
+            Value::Int8(value) => Self::integer(value.into()),
+            Value::Int16(value) => Self::integer(value.into()),
+            Value::Int32(value) | Value::Date(value) | Value::Time(value) => Self::integer(value.into()),
+            Value::Int64(value) | Value::Timestamp(value) => Self::integer(value),
+            Value::Float32(value) => Self::real(value.into()),
+            Value::Float64(value) => Self::real(value),
             Value::Decimal(ref decimal) => Self::decimal(decimal)?,
             _ => return None,
         })
     }
 
-    /// Whether it is within the range of `target`. Losing a fraction or precision is the purpose of a cast.
-    fn fits(&self, target: Target) -> bool {
-        /// The greatest distance between two doubles within 64 bits.
-        const ROUNDING_MAX: f64 = 1024.0;
+    fn integer(long: i64) -> Self {
+        Self { whole: Some(long.into()), float: long as f32, double: long as f64, is_finite: true }
+    }
 
-        let fits_long = (self.long as f64 - self.double).abs() <= ROUNDING_MAX;
-        match target {
-            Target::Int8 => fits_long && i8::try_from(self.long).is_ok(),
-            Target::Int16 => fits_long && i16::try_from(self.long).is_ok(),
-            Target::Int32 => fits_long && i32::try_from(self.long).is_ok(),
-            Target::Int64 => fits_long,
-            Target::Float32 => self.float.is_finite() == self.double.is_finite(),
-            Target::Float64 | Target::Boolean | Target::String => true,
-        }
+    fn real(double: f64) -> Self {
+        let is_finite = double.is_finite();
+        Self { whole: is_finite.then_some(double as i128), float: double as f32, double, is_finite }
     }
 
     fn decimal(decimal: &Decimal) -> Option<Self> {
         let text = decimal.to_string();
-        let whole = text.trim_start_matches('-').bytes().take_while(u8::is_ascii_digit);
-        let magnitude = whole.fold(0i64, |sum, digit| sum.wrapping_mul(10).wrapping_add((digit - b'0').into()));
-        let long = if text.starts_with('-') { magnitude.wrapping_neg() } else { magnitude };
-        Some(Self { int: long as i32, long, float: text.parse().ok()?, double: text.parse().ok()? })
+        let whole = text.split('.').next()?.parse().ok();
+        Some(Self { whole, float: text.parse().ok()?, double: text.parse().ok()?, is_finite: true })
     }
 }
 
-/// Java's `parseDouble`, without hexadecimal numbers.
-fn parse_float<T: FromStr>(text: &str) -> Option<T> {
+/// Java reads every text but `true` as false.
+fn parse_boolean(text: &str) -> Option<bool> {
+    let is_one_of = |texts: &[&str]| texts.iter().any(|known| known.eq_ignore_ascii_case(text.trim()));
+    let is_true = is_one_of(&TRUE_TEXTS);
+    (is_true || is_one_of(&FALSE_TEXTS)).then_some(is_true)
+}
+
+/// Java's `parseDouble`, without hexadecimal numbers and those that overflow.
+fn parse_float<T: FromStr + Into<f64> + Copy>(text: &str) -> Option<T> {
     let text = text.trim_matches(|character| character <= ' ');
     if matches!(text.trim_start_matches(['+', '-']), "NaN" | "Infinity") {
         return text.parse().ok();
     }
     let digits = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
-    digits.parse().ok().filter(|_| digits.contains(|character: char| character.is_ascii_digit()))
+    digits.parse::<T>().ok().filter(|&number| number.into().is_finite())
 }
 
 fn text(value: Value) -> Option<String> {

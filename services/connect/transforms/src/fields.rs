@@ -168,8 +168,8 @@ impl Entries<'_> {
         })
     }
 
-    /// Replaces all entries. A repeated name keeps its first position and its last value.
-    pub fn fill(&mut self, entries: Vec<(String, Value)>) {
+    /// Replaces all entries. A repeated name keeps its first position, and must not have two values besides null.
+    pub fn fill(&mut self, entries: Vec<(String, Value)>) -> Result<()> {
         let mut first = BTreeMap::new();
         let mut positions = Vec::with_capacity(entries.len());
         for (name, _) in &entries {
@@ -180,10 +180,13 @@ impl Entries<'_> {
         self.0.clear();
         for (position, (name, value)) in positions.into_iter().zip(entries) {
             match self.0.get_mut(position) {
-                Some(earlier) => earlier.1 = value,
                 None => self.0.push((Value::String(name), value)),
+                Some((_, earlier @ Value::Null)) => *earlier = value,
+                Some((_, earlier)) if value == Value::Null || value == *earlier => {}
+                Some(_) => return Err(repeated_name(&name)),
             }
         }
+        Ok(())
     }
 
     fn position(&self, name: &str) -> Option<usize> {
@@ -231,12 +234,16 @@ pub(crate) fn plain() -> Type {
 pub(crate) fn struct_type(builder: &mut SchemaBuilder, name: &str, template: Type, fields: Vec<Field>) -> Result<Type> {
     let mut seen = BTreeSet::new();
     if let Some(Field { name, .. }) = fields.iter().find(|field| !seen.insert(&field.name)) {
-        return Err(Error::data(format_args!("the result would have two fields called '{name}'"))
-            .with_remedy("Choose another name, or remove one with the transform ReplaceField."));
+        return Err(repeated_name(name));
     }
     let id = builder.declare(name);
     builder.define(id, fields);
     Ok(Type { kind: Kind::Struct(id), ..template })
+}
+
+fn repeated_name(name: &str) -> Error {
+    Error::data(format_args!("the result would have two fields called '{name}'"))
+        .with_remedy("Choose another name, or remove one with the transform ReplaceField.")
 }
 
 /// The schema of a new struct whose fields have types of `source`.

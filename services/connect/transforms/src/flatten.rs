@@ -67,7 +67,7 @@ impl Transform for Flatten {
             Fields::Map(mut entries) => {
                 let mut walk = Walk { delimiter: &self.delimiter, found: Vec::new(), name_bytes: 0 };
                 walk.visit_map(&mut entries, Parent::default())?;
-                entries.fill(walk.found);
+                entries.fill(walk.found)?;
             }
             Fields::Struct(mut row) => {
                 let layout = row.layout;

@@ -66,7 +66,7 @@ impl Transform for ReplaceField {
             Fields::Map(mut entries) => {
                 let replace = |(name, value)| Some((self.rules.new_name(name)?, value));
                 let kept = entries.drain().filter_map(|entry| entry.map(replace).transpose()).collect::<Result<_>>()?;
-                entries.fill(kept);
+                entries.fill(kept)?;
             }
             Fields::Struct(mut row) => {
                 let (kept, schema) = self.plans.get(row.layout.schema, || self.rules.plan(row.layout))?;

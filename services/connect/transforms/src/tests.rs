@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use highwater_connect_api::model::{Enum, Field, Kind, Schema, SchemaBuilder, Type, Value};
 use highwater_connect_api::{
-    Access, Config, Data, Header, Record, Result, Setup, Side, Transform, Warnings, find_plugin,
+    Access, Config, Data, ErrorKind, Header, Record, Result, Setup, Side, Transform, Warnings, find_plugin,
 };
 use highwater_connect_converters::json::{Options, Reader, Writer};
 use serde_json::{Value as Json, json};
@@ -294,20 +294,69 @@ fn the_oldest_name_of_the_unwrapping_transform_drops_deletes() {
 }
 
 #[test]
-fn a_cast_warns_of_a_number_that_is_out_of_range() {
-    for (target, value, warns) in [
-        ("int8", Value::Int32(-128), false),
-        ("int8", Value::Int32(128), true),
-        ("int32", Value::Float64(1.5), false),
-        ("int32", Value::Float64(f64::NAN), true),
-        ("int64", Value::Int64(i64::MAX), false),
-        ("int64", Value::Decimal("9223372036854775808".parse().unwrap()), true),
-        ("float32", Value::Float64(0.1), false),
-        ("float32", Value::Float64(1e300), true),
+fn a_cast_keeps_the_value_or_fails_its_record() {
+    let decimal = |text: &str| Value::Decimal(text.parse().unwrap());
+    for (target, value, expected) in [
+        ("int8", Value::Int32(-128), Some(Value::Int8(-128))),
+        ("int8", Value::Int32(128), None),
+        ("int32", Value::Int64(3_000_000_000), None),
+        ("int32", Value::Float64(-1.5), Some(Value::Int32(-1))),
+        ("int32", Value::Float64(f64::NAN), None),
+        ("int64", Value::Int64(i64::MAX), Some(Value::Int64(i64::MAX))),
+        ("int64", Value::Float64(2_f64.powi(63)), None),
+        ("int64", decimal("-0.5"), Some(Value::Int64(0))),
+        ("int64", decimal("9223372036854775808"), None),
+        ("float32", Value::Float64(0.1), Some(Value::Float32(0.1))),
+        ("float32", Value::Float64(1e300), None),
+        ("float32", Value::String("1e39".into()), None),
+        ("float64", decimal("1e400"), None),
+        ("boolean", Value::Float64(0.5), Some(Value::Boolean(true))),
+        ("boolean", Value::String("Y".into()), Some(Value::Boolean(true))),
+        ("boolean", Value::String("0".into()), Some(Value::Boolean(false))),
+        ("boolean", Value::String("maybe".into()), None),
     ] {
-        let data = Data::schemaless(value.clone());
-        assert_eq!(has_lasting_warning("Cast$Value", &[("spec", target)], data), warns, "{value:?} to {target}");
+        let outcome = apply("Cast$Value", &[("spec", target)], Data::schemaless(value.clone()));
+        let outcome = outcome.map(|record| record.unwrap().value.value).map_err(|error| error.kind);
+        assert_eq!(outcome, expected.ok_or(ErrorKind::Data), "{value:?} to {target}");
     }
+}
+
+#[test]
+fn a_date_that_java_reads_as_another_one_fails_its_record() {
+    let seconds = "yyyy-MM-dd HH:mm:ss";
+    for (format, target, text, expected) in [
+        (seconds, "unix", "1970-1-2 0:00:10", Some(Value::Int64(86_410_000))),
+        (seconds, "unix", "1970-01-02 00:00:10.000+00:00", Some(Value::Int64(86_410_000))),
+        (seconds, "unix", "1970-01-02 00:00:10+02:00", None),
+        (seconds, "unix", "1970-01-02 00:00:10.250", None),
+        (seconds, "unix", "1970-02-30 00:00:00", None),
+        (seconds, "unix", "0000-00-00 00:00:00", None),
+        ("HH:mm:ss.SSSSSS", "unix", "00:00:01.250000", None),
+        ("hh:mm", "unix", "13:00", Some(Value::Int64(46_800_000))),
+        ("hh:mm", "unix", "12:00", None),
+        ("dd/MM/yy", "Date", "02/01/1970", Some(Value::Date(1))),
+        ("yyyy-MM-dd", "Date", "1970-01-02T10:30:00Z", Some(Value::Date(1))),
+        ("yyyy-MM-dd", "Date", "1970-13-02", None),
+    ] {
+        let value = Data::schemaless(Value::String(text.into()));
+        let outcome = apply("TimestampConverter$Value", &[("format", format), ("target.type", target)], value);
+        let outcome = outcome.map(|record| record.unwrap().value.value).map_err(|error| error.kind);
+        assert_eq!(outcome, expected.ok_or(ErrorKind::Data), "{text} as {format}");
+    }
+
+    let nanoseconds = [("target.type", "unix"), ("unix.precision", "nanoseconds")];
+    assert!(apply("TimestampConverter$Value", &nanoseconds, Data::schemaless(Value::Date(200_000))).is_err());
+}
+
+#[test]
+fn a_field_without_a_schema_does_not_overwrite_its_namesake() {
+    let data = |text: &str| Data::schemaless(highwater_connect_converters::json::read(text.as_bytes()).unwrap());
+    let error = apply("Flatten$Value", &[], data(r#"{"a.b":1,"a":{"b":2}}"#)).unwrap_err();
+    assert_eq!(error.cause, "the result would have two fields called 'a.b'");
+
+    let renames = [("renames", "a:b")];
+    assert!(apply("ReplaceField$Value", &renames, data(r#"{"a":1,"b":2}"#)).is_err());
+    assert_eq!(payload("ReplaceField$Value", &renames, data(r#"{"a":1,"b":null}"#)), json!({"b": 1}));
 }
 
 #[test]

@@ -6,8 +6,10 @@ use highwater_calendar::DAY_MS;
 use highwater_calendar_zoned::{DateFormat, Purpose};
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
+    Config, Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side,
+    Transform,
 };
+use highwater_connect_converters::dates::StrictPattern;
 
 use crate::fields::{Entries, Layout, Nulls, REPLACE_NULL, declared, in_field, needs_fields, part, struct_schema};
 use crate::keys::date_format;
@@ -46,6 +48,10 @@ pub(crate) const TIMESTAMP_CONVERTER: Plugin<dyn Transform> = Plugin {
 };
 
 const MILLISECOND_NS: i128 = 1_000_000;
+/// The characters of an ending that does not change an instant, such as `.000Z` or `T00:00:00+00:00`.
+const NEUTRAL_CHARACTERS: &str = " .:+-0TZUCGM";
+/// The longest such ending.
+const NEUTRAL_BYTES_MAX: usize = 32;
 
 struct TimestampConverter {
     side: Side,
@@ -57,9 +63,16 @@ struct Conversion {
     /// Empty for the whole key or value.
     field: String,
     target: Kind,
-    format: Option<DateFormat>,
+    format: Option<Format>,
     unit_ns: i128,
     nulls: Nulls,
+}
+
+/// The key `format`.
+struct Format {
+    /// As Java prints and reads it.
+    lenient: DateFormat,
+    strict: StrictPattern,
 }
 
 impl TimestampConverter {
@@ -83,7 +96,7 @@ impl TimestampConverter {
             return Err(Problem::new("format", "is required if target.type is string").into());
         }
         let purpose = if target == Kind::String { Purpose::Print } else { Purpose::Parse };
-        let format = has_format.then(|| date_format(config, "format", purpose)).transpose()?;
+        let format = has_format.then(|| Format::new(config, purpose)).transpose()?;
 
         let field = config.optional("field").unwrap_or_default().to_owned();
         let conversion = Conversion { field, target, format, unit_ns, nulls: Nulls::new(config) };
@@ -147,33 +160,61 @@ impl Conversion {
             matches!(kind, Kind::Any | Kind::String | Kind::Int64 | Kind::Date | Kind::Time | Kind::Timestamp);
         let epoch_ms = match &*value {
             Value::Null if is_time => return Ok(()),
-            Value::String(text) => self.format()?.parse(text).map_err(Error::data)?,
-            Value::Int64(number) => rescale(*number, self.unit_ns, MILLISECOND_NS),
+            Value::String(text) => self.format()?.parse(text, &self.target)?,
+            Value::Int64(number) => rescale(*number, self.unit_ns, MILLISECOND_NS)?,
             Value::Date(days) => i64::from(*days) * DAY_MS,
             Value::Time(time_ms) => i64::from(*time_ms),
             Value::Timestamp(epoch_ms) => *epoch_ms,
             _ => return Err(Error::data("expected a string, an int64, a date, a time or a timestamp")),
         };
 
-        let too_far = |_| Error::data("the date is out of range").with_remedy("Check unix.precision.");
         *value = match self.target {
-            Kind::String => Value::String(self.format()?.format(epoch_ms).map_err(Error::data)?),
-            Kind::Int64 => Value::Int64(rescale(epoch_ms, MILLISECOND_NS, self.unit_ns)),
-            Kind::Date => Value::Date(epoch_ms.div_euclid(DAY_MS).try_into().map_err(too_far)?),
+            Kind::String => Value::String(self.format()?.lenient.format(epoch_ms).map_err(Error::data)?),
+            Kind::Int64 => Value::Int64(rescale(epoch_ms, MILLISECOND_NS, self.unit_ns)?),
+            Kind::Date => Value::Date(epoch_ms.div_euclid(DAY_MS).try_into().map_err(|_| too_far())?),
             Kind::Time => Value::Time(epoch_ms.rem_euclid(DAY_MS) as i32),
             _ => Value::Timestamp(epoch_ms),
         };
         Ok(())
     }
 
-    fn format(&self) -> Result<&DateFormat> {
+    fn format(&self) -> Result<&Format> {
         self.format
             .as_ref()
             .ok_or_else(|| Error::data("text cannot be read without a pattern").with_remedy("Set format."))
     }
 }
 
-/// Java's `TimeUnit.convert`: it rounds towards zero, and saturates.
-fn rescale(number: i64, from_ns: i128, to_ns: i128) -> i64 {
-    (i128::from(number) * from_ns / to_ns).clamp(i64::MIN.into(), i64::MAX.into()) as i64
+impl Format {
+    fn new(config: &Config, purpose: Purpose) -> Result<Self> {
+        let lenient = date_format(config, "format", purpose)?;
+        let strict = StrictPattern::new(config.string("format"), "UTC").map_err(|error| error.about("format"))?;
+        Ok(Self { lenient, strict })
+    }
+
+    /// The milliseconds since the Unix epoch. Text after the pattern is ignored if it cannot change the `target`.
+    fn parse(&self, text: &str, target: &Kind) -> Result<i64> {
+        let epoch_ms = self.lenient.parse(text).map_err(Error::data)?;
+        let neutral_bytes = text.len() - text.trim_end_matches(|letter| NEUTRAL_CHARACTERS.contains(letter)).len();
+        let is_exact = match target {
+            Kind::Date => self.strict.wall_clock_ms(text).is_some(),
+            _ => (0..=neutral_bytes.min(NEUTRAL_BYTES_MAX)).any(|ignored| {
+                self.strict.parse(&text[..text.len() - ignored]).is_some_and(|time| time.epoch_ms == epoch_ms)
+            }),
+        };
+        if is_exact {
+            return Ok(epoch_ms);
+        }
+        Err(Error::data("the date has a field that is out of range, or goes on after the pattern")
+            .with_remedy("Correct format, or skip such records with errors.tolerance=all."))
+    }
+}
+
+/// Rounds towards zero, as Java's `TimeUnit.convert` does.
+fn rescale(number: i64, from_ns: i128, to_ns: i128) -> Result<i64> {
+    (i128::from(number) * from_ns / to_ns).try_into().map_err(|_| too_far())
+}
+
+fn too_far() -> Error {
+    Error::data("the date is out of range").with_remedy("Check unix.precision.")
 }

@@ -1,7 +1,7 @@
 //! The type and the value that Java infers from a header's text.
 //!
 //! The text is a sequence of tokens: one of the delimiters `:,{}[]"`, or the text between two of them. A backslash
-//! hides the delimiter after it. Whatever is not understood makes the whole text a string.
+//! hides the delimiter after it. Text that is not understood as a whole has no such value.
 
 use highwater_connect_api::model::{Kind, Type, Value};
 use highwater_formats::DEPTH_MAX;
@@ -15,9 +15,9 @@ struct NotALiteral;
 /// `None` is null.
 type Parsed = Result<Option<Inferred>, NotALiteral>;
 
-/// `None` for the text `null`.
+/// `None` for text that is no literal, and for `null`.
 pub(super) fn parse(text: &str) -> Option<Inferred> {
-    Tokens { rest: text }.value(0).unwrap_or_else(|NotALiteral| Some((Kind::String, Value::String(text.to_owned()))))
+    Tokens { rest: text }.value(0).ok().flatten()
 }
 
 #[derive(Clone, Copy)]

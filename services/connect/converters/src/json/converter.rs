@@ -5,13 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_connect_api::model::Schema;
-use highwater_connect_api::{
-    Data, Description, Error, HeaderConverter, Key, KeyType, Result, Setup, WarningKind, Warnings,
-};
+use highwater_connect_api::{Data, Description, Error, HeaderConverter, Key, KeyType, Result, Setup};
 
-use super::decode::Loss;
 use super::{DecimalFormat, Options, Reader, Writer, schema};
-use crate::Local;
+use crate::{DROP_UNKNOWN_FIELDS, Local};
 
 const KEYS: &[Key] = &[
     Key::new("schemas.enable", KeyType::Boolean, "Whether every record is an object with its `schema` and `payload`.")
@@ -33,6 +30,7 @@ const KEYS: &[Key] = &[
         "Whether a null is written and read as the default of its field, if there is one. Unless this is set, only \
          fields that are missing or required get their default.",
     ),
+    DROP_UNKNOWN_FIELDS,
     Key::ignored("schemas.cache.size", "The cache of schemas has a fixed limit."),
 ];
 
@@ -46,17 +44,6 @@ pub(crate) struct JsonConverter {
     writer: Writer,
     reader: Reader,
     scratch: Vec<u8>,
-    warnings: Warnings,
-}
-
-impl JsonConverter {
-    fn report(&self, Loss { action, field }: Loss) {
-        let place = field.map_or_else(|| "a record".to_owned(), |field| format!("the field {field:.100}"));
-        let message = format!(
-            "JsonConverter has {action}, in {place}. Correct the producer or the schema, and send such records again."
-        );
-        self.warnings.raise_lasting(WarningKind::Other, "JsonConverter", message);
-    }
 }
 
 impl Local for JsonConverter {
@@ -66,7 +53,7 @@ impl Local for JsonConverter {
         keys: KEYS,
     };
 
-    fn create(Setup { config, warnings, .. }: &Setup) -> Result<Self> {
+    fn create(Setup { config, .. }: &Setup) -> Result<Self> {
         let is_numeric = config.string("decimal.format") == "NUMERIC";
         let keeps_nulls = config.optional("replace.null.with.default").is_none();
         let options = Options {
@@ -87,7 +74,10 @@ impl Local for JsonConverter {
             writer = writer.keeping_nulls();
             reader = reader.keeping_nulls();
         }
-        Ok(Self { has_envelope, fixed_schema, writer, reader, scratch: Vec::new(), warnings: warnings.clone() })
+        if config.boolean(DROP_UNKNOWN_FIELDS.name) {
+            reader = reader.dropping_unknown_fields();
+        }
+        Ok(Self { has_envelope, fixed_schema, writer, reader, scratch: Vec::new() })
     }
 }
 
@@ -111,15 +101,10 @@ impl HeaderConverter for JsonConverter {
 
     fn decode(&mut self, bytes: Option<&Bytes>) -> Result<Data> {
         let Some(bytes) = bytes else { return Ok(Data::NULL) };
-        let data = match &self.fixed_schema {
+        match &self.fixed_schema {
             Some(schema) => self.reader.read_payload(schema.as_ref(), bytes),
             None if self.has_envelope => self.reader.read_envelope(bytes),
             None => self.reader.read_payload(None, bytes),
-        }?;
-
-        if let Some(loss) = self.reader.loss.take() {
-            self.report(loss);
         }
-        Ok(data)
     }
 }

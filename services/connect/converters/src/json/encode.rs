@@ -171,14 +171,14 @@ pub(super) fn schemaless(value: &Value, out: &mut Vec<u8>, depth: usize) -> Writ
         Value::Int64(number) => write_integer(*number, out),
         Value::Float32(number) => quoted_if(!number.is_finite(), out, |out| write_float(*number, out)),
         Value::Float64(number) => quoted_if(!number.is_finite(), out, |out| write_float(*number, out)),
+        Value::Decimal(number) => write_decimal(number, out),
         Value::String(text) => write_string(text, out),
         Value::Bytes(bytes) => write_base64(bytes, out),
         Value::Array(_) | Value::Map(_) if depth >= DEPTH_MAX => return Err(CodecError::too_deep()),
         Value::Array(items) => return array(items, out, write_part),
         Value::Map(entries) if has_string_keys(entries) => return object(entries, out, write_part, write_part),
         Value::Map(entries) => return pairs(entries, out, write_part, write_part),
-        Value::Decimal(_)
-        | Value::Date(_)
+        Value::Date(_)
         | Value::Time(_)
         | Value::Timestamp(_)
         | Value::Struct(_)

@@ -100,7 +100,7 @@ impl<'a> Lexer<'a> {
     }
 
     /// Skips the rest of the value that `token` starts.
-    pub(super) fn skip_parts(&mut self, token: &Token<'_>, depth: usize) -> Read<()> {
+    fn skip_parts(&mut self, token: &Token<'_>, depth: usize) -> Read<()> {
         match token {
             Token::Array | Token::Object if depth >= DEPTH_MAX => return Err(CodecError::too_deep()),
             Token::Array => {
@@ -208,9 +208,8 @@ impl<'a> Lexer<'a> {
 
         // A second escape is consumed only if it completes a surrogate pair.
         let second = self.unit(self.position + 1).filter(|_| self.bytes[self.position] == b'\\');
-        // Java keeps half a surrogate pair, and writes `?` for it in UTF-8.
-        let character =
-            char::decode_utf16([first].into_iter().chain(second)).next().and_then(Result::ok).unwrap_or('?');
+        let character = char::decode_utf16([first].into_iter().chain(second)).next().and_then(Result::ok);
+        let character = character.ok_or_else(|| self.expected("a whole surrogate pair"))?;
         self.position += r"\uXXXX".len() * (character.len_utf16() - 1);
         Ok(character)
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use highwater_connect_api::model::{CodecError, Schema, Value};
 use highwater_connect_api::{Data, Error, Result};
 
-use super::decode::{Decoder, Loss};
+use super::decode::Decoder;
 use super::lexer::{Lexer, Token};
 use super::{Options, schema};
 
@@ -16,17 +16,14 @@ const SCHEMAS_MAX: usize = 4096;
 /// The most bytes of schemas' texts that a reader remembers.
 const TEXT_BYTES_MAX: usize = 16 << 20;
 
-/// Reads one JSON value without a schema. An integer is an `Int64`, another number a `Float64`, and an object a map.
+/// Reads one JSON value without a schema. An object is a map. An integer is an `Int64` and another number a `Float64`,
+/// unless only a decimal has all of its digits.
 ///
 /// # Errors
-/// Invalid JSON, also after the value, or a number that exceeds 64 bits.
+/// Invalid JSON, also after the value.
 pub fn read(bytes: &[u8]) -> Result<Value> {
     let mut decoder = Decoder::new(Lexer::new(bytes), &[], Options::default());
-    decoder.is_exact = true;
     let value = decoder.schemaless(0)?;
-    if decoder.loss.is_some() {
-        return Err(Error::data("a number is too large for a float of 64 bits"));
-    }
     if decoder.lexer.rest().is_empty() { Ok(value) } else { Err(decoder.lexer.expected("the end").into()) }
 }
 
@@ -35,16 +32,15 @@ pub fn is_valid(bytes: &[u8]) -> bool {
     serde_json::from_slice::<serde::de::IgnoredAny>(bytes).is_ok()
 }
 
-/// Reads records as Java's `JsonConverter` does. Records whose schemas have the same text share one `Arc`.
+/// Reads the records of `JsonConverter`. Records whose schemas have the same text share one `Arc`.
 #[derive(Debug, Default)]
 pub struct Reader {
     options: Options,
     keeps_nulls: bool,
+    drops_unknown_fields: bool,
     /// No key is a prefix of another, since each is a whole JSON object.
     schemas: BTreeMap<Box<[u8]>, Arc<Schema>>,
     text_bytes: usize,
-    /// What the last record has lost.
-    pub(super) loss: Option<Loss>,
 }
 
 impl Reader {
@@ -56,6 +52,11 @@ impl Reader {
     /// The same reader, which gives defaults only to values that are missing or required.
     pub(super) fn keeping_nulls(self) -> Self {
         Self { keeps_nulls: true, ..self }
+    }
+
+    /// The same reader, which skips the members that a schema lacks.
+    pub(super) fn dropping_unknown_fields(self) -> Self {
+        Self { drops_unknown_fields: true, ..self }
     }
 
     /// Reads `{"schema":…,"payload":…}`.
@@ -89,37 +90,37 @@ impl Reader {
 
         let (Some(schema), Some(mut payload)) = (schema, payload) else { return Err(no_envelope()) };
         let data = data.map_or_else(|| self.payload(schema.as_ref(), &mut payload), Ok)?;
-        self.check_end(&mut lexer);
+        check_end(&mut lexer)?;
         Ok(data)
     }
 
-    /// Reads a payload without its envelope. As in Java, text after the value is ignored.
+    /// Reads a payload without its envelope. As in Java, an empty text without a schema is null.
     pub(super) fn read_payload(&mut self, schema: Option<&Arc<Schema>>, bytes: &[u8]) -> Result<Data> {
         let mut lexer = Lexer::new(bytes);
-        if lexer.rest().is_empty() {
-            // Java reads an empty text as null without a schema, and as a value of the wrong type with one.
-            lexer = Lexer::new(if schema.is_none() { b"null" } else { b"false" });
+        if schema.is_none() && lexer.rest().is_empty() {
+            return Ok(Data::NULL);
         }
         let data = self.payload(schema, &mut lexer)?;
-        self.check_end(&mut lexer);
+        check_end(&mut lexer)?;
         Ok(data)
     }
 
-    fn check_end(&mut self, lexer: &mut Lexer<'_>) {
-        if !lexer.rest().is_empty() {
-            self.loss = Some(Loss { action: "dropped the text after the first JSON value", field: None });
-        }
-    }
-
-    fn payload(&mut self, schema: Option<&Arc<Schema>>, lexer: &mut Lexer<'_>) -> Result<Data> {
+    fn payload(&self, schema: Option<&Arc<Schema>>, lexer: &mut Lexer<'_>) -> Result<Data> {
         let mut decoder = Decoder::new(lexer.clone(), schema.map_or(&[], |schema| schema.structs()), self.options);
         decoder.keeps_nulls = self.keeps_nulls;
+        decoder.drops_unknown_fields = self.drops_unknown_fields;
         let value = match schema {
-            Some(schema) => decoder.value(schema.root(), 0)?,
-            None => decoder.schemaless(0)?,
+            Some(schema) => decoder.value(schema.root(), 0),
+            None => decoder.schemaless(0),
         };
+
+        let value = value.map_err(|error| {
+            Error::data(error).with_remedy(match decoder.has_unknown_field {
+                true => "Add it to the schema. JsonConverter leaves such members out with drop.unknown.fields=true.",
+                false => "Correct the producer or the schema, and skip such records with errors.tolerance=all.",
+            })
+        })?;
         *lexer = decoder.lexer;
-        self.loss = decoder.loss;
         Ok(Data { schema: schema.cloned(), value })
     }
 
@@ -143,6 +144,15 @@ impl Reader {
         self.schemas.insert(text.into(), Arc::clone(&schema));
         Ok(Some(schema))
     }
+}
+
+/// Fails if there is text after the value. Producers in C may send their string's terminator.
+fn check_end(lexer: &mut Lexer<'_>) -> Result<()> {
+    if lexer.rest().iter().all(|byte| *byte == 0) {
+        return Ok(());
+    }
+    Err(Error::data("the record has more text after its first JSON value")
+        .with_remedy("Read such records with StringConverter, or skip them with errors.tolerance=all."))
 }
 
 fn no_envelope() -> Error {

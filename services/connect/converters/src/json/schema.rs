@@ -222,7 +222,6 @@ impl Parser {
     fn default(&mut self, ty: &Type, json: &Json) -> Result<Value> {
         let text = json.to_string();
         let mut decoder = Decoder::new(Lexer::new(text.as_bytes()), self.builder.structs(), self.options);
-        decoder.is_validating = true;
         decoder.filled_bytes_left = self.filled_bytes_left;
 
         let value = decoder.value(ty, 0);

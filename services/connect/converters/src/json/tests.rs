@@ -35,7 +35,7 @@ fn an_envelope_is_written_as_it_was_read() {
 #[test]
 fn options_decide_about_defaults_and_decimals() {
     let check = |options, expected: &str| {
-        let text = envelope(r#"{"price":"AIA=","other":[{}],"id":1}"#);
+        let text = envelope(r#"{"price":"AIA=","other":null,"id":1}"#);
         let data = Reader::new(options).read_envelope(text.as_bytes()).unwrap();
         assert_eq!(written(|out| Writer::new(options).write(&data, out)), expected);
     };
@@ -83,7 +83,8 @@ fn unreadable_records_are_data_errors_that_say_where() {
 fn plain_json_is_read_exactly_or_not_at_all() {
     let data = Data::schemaless(read(br#" {"a":1,"b":[2.5,null,true],"a":"x"} "#).unwrap());
     assert_eq!(written(|out| Writer::default().write(&data, out)), r#"{"a":"x","b":[2.5,null,true]}"#);
-    for text in ["", "{} x", "[1,]", "{\"a\":1,}", "9223372036854775808", "\"\\x\"", "\"a", "nullx", "1.", "2030-01"] {
+    for text in ["", "{} x", "[1,]", "{\"a\":1,}", "1e9999", r#""\ud83d""#, "\"\\x\"", "\"a", "nullx", "1.", "2030-01"]
+    {
         assert!(read(text.as_bytes()).is_err(), "{text}");
     }
 }
@@ -110,24 +111,83 @@ fn an_enum_is_a_string_and_a_union_a_struct_but_recursion_has_no_envelope() {
     assert!(written(|out| Writer::default().write_envelope(&data, out)).contains("Node contains itself"));
 }
 
+/// The value of a field `x` of this type as JSON, or the cause of the error.
+fn converted(kind: &str, text: &str) -> Result<String, String> {
+    let items = r#""items":{"type":"int8"}"#;
+    let schema = format!(r#"{{"type":"struct","fields":[{{"field":"x","type":"{kind}",{items},"optional":true}}]}}"#);
+    let record = format!(r#"{{"schema":{schema},"payload":{{"x":{text}}}}}"#);
+
+    let data = Reader::default().read_envelope(record.as_bytes()).map_err(|error| error.cause)?;
+    let field = Data::schemaless(data.field("x").unwrap().clone());
+    Ok(written(|out| Writer::default().write(&field, out)))
+}
+
 #[test]
-fn what_java_changes_silently_is_noted_as_a_loss() {
-    let mut reader = Reader::default();
-    for (payload, field) in [
-        (r#"{"id":"1"}"#, Some("id")),
-        (r#"{"id":2147483648}"#, Some("id")),
-        (r#"{"id":1.5}"#, Some("id")),
-        (r#"{"id":1,"note":7}"#, Some("note")),
-        (r#"{"rates":[[1,1e400]],"id":1}"#, Some("rates")),
-        (r#"{"new":2,"id":1}"#, Some("new")),
-        (r#"{"id":-2147483648,"rates":[[1.0,2],[127,"Infinity"]]}"#, None),
+fn a_value_of_another_json_type_is_converted_if_nothing_is_lost() {
+    for (kind, text, expected) in [
+        ("double", r#""12.50""#, "12.5"),
+        ("float", r#""-Infinity""#, r#""-Infinity""#),
+        ("double", "0e-400", "0.0"),
+        ("boolean", r#""true""#, "true"),
+        ("boolean", r#""False""#, "false"),
+        ("boolean", "1", "true"),
+        ("int8", r#""-128""#, "-128"),
+        ("int32", "1.20e2", "120"),
+        ("int64", r#""9223372036854775807""#, "9223372036854775807"),
+        ("string", "12.50", r#""12.50""#),
+        ("string", "false", r#""false""#),
     ] {
-        reader.read_envelope(envelope(payload).as_bytes()).unwrap();
-        assert_eq!(reader.loss.as_ref().map(|loss| loss.field.as_deref().unwrap()), field, "{payload}");
+        assert_eq!(converted(kind, text).as_deref(), Ok(expected), "{text} as {kind}");
+    }
+}
+
+#[test]
+fn a_value_that_would_change_is_an_error_that_names_its_field() {
+    for (kind, texts) in [
+        ("int8", &["128", "-129", "1.5", "true", r#""""#, r#""1x""#, "[1]"][..]),
+        ("int32", &["3000000000", r#""3000000000""#]),
+        ("int64", &["18446744073709551615", "1e19"]),
+        ("float", &["1e39", "1e-50"]),
+        ("double", &["1e400", "1e-400", r#""12,50""#, r#""inf""#, "false"]),
+        ("boolean", &["2", r#""yes""#, "{}"]),
+        ("string", &["{}", "[]"]),
+        ("bytes", &["7"]),
+        ("array", &["7", r#"{"a":1}"#]),
+    ] {
+        for text in texts {
+            let outcome = converted(kind, text);
+            assert!(outcome.as_ref().is_err_and(|cause| cause.ends_with(" at $.x")), "{text} as {kind}: {outcome:?}");
+        }
+    }
+}
+
+#[test]
+fn a_member_that_the_schema_lacks_is_dropped_only_by_request() {
+    let text = envelope(r#"{"new":[2],"id":1}"#);
+    let error = Reader::default().read_envelope(text.as_bytes()).unwrap_err();
+    assert_eq!(error.cause, "the schema lacks the member at $.new");
+    assert!(error.kind == ErrorKind::Data && error.remedy.unwrap().contains("drop.unknown.fields=true"));
+
+    let data = Reader::default().dropping_unknown_fields().read_envelope(text.as_bytes()).unwrap();
+    assert_eq!(data.field("id"), Some(&Value::Int32(1)));
+}
+
+#[test]
+fn a_number_without_a_schema_keeps_its_digits() {
+    for text in ["18446744073709551615", "-9223372036854775809", "99999999999999.99", "1E+400", "1E-400"] {
+        let data = Reader::default().read_payload(None, text.as_bytes()).unwrap();
+        assert_eq!(written(|out| Writer::default().write(&data, out)), text);
     }
 
-    for (text, has_loss) in [("18446744073709551615", true), ("[1e400]", true), ("{}{}", true), ("[1,0.1]\n", false)] {
-        reader.read_payload(None, text.as_bytes()).unwrap();
-        assert_eq!(reader.loss.is_some(), has_loss, "{text}");
+    for text in ["0.0", "0.30000000000000004", "0.10000000000000001", "0.50000000000000000000", "4.9E-324"] {
+        assert_eq!(read(text.as_bytes()), Ok(Value::Float64(text.parse().unwrap())));
     }
+}
+
+#[test]
+fn text_after_the_value_is_an_error() {
+    let mut reader = Reader::default();
+    assert_eq!(reader.read_payload(None, br#"{"x":1}{"x":2}"#).unwrap_err().kind, ErrorKind::Data);
+    assert!(reader.read_envelope((envelope(r#"{"id":1}"#) + " 2").as_bytes()).is_err());
+    assert!(reader.read_payload(None, b"[1,0.1]\n\0").is_ok());
 }

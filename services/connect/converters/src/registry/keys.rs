@@ -141,6 +141,7 @@ pub(super) const JSON_SCHEMA: Description = Description {
             .default("false"),
         Key::new("object.additional.properties", Boolean, "Whether a struct's schema allows other properties.")
             .default("true"),
+        crate::DROP_UNKNOWN_FIELDS,
         Key::ignored("use.optional.for.nonrequired", "A property that is not required is always optional."),
         Key::ignored("decimal.format", "A decimal is written as a number, as its schema says. Base64 is read too."),
     ],

@@ -293,27 +293,22 @@ fn encryption_rules_are_rejected_although_an_earlier_version_lacks_them() {
 }
 
 #[test]
-fn the_first_undeclared_property_of_a_topic_raises_a_warning() {
+fn an_undeclared_property_is_dropped_only_by_request() {
     let schema = json!({"type": "object", "properties": {"id": {"type": "integer"}, "tags": {"type": "object"}}});
     let body = json!({"schemaType": "JSON", "schema": schema.to_string()}).to_string();
     mock::run(async {
         let server = Server::start(move |_| response(200, &body)).await;
-        let warnings = Warnings::default();
-        let mut converter = create_with("JsonSchema", &server.url, &[], false, warnings.clone()).unwrap();
+        let record = |payload: &str| Bytes::from(format!("\0\0\0\0\x07{payload}"));
+        let mut converter = create("JsonSchema", &server.url, &[], false).unwrap();
+        for payload in [r#"{"id":1,"tags":{"any":1}}"#, r#"{"id":1,"note":null}"#] {
+            converter.decode("a", Some(&record(payload))).await.unwrap();
+        }
 
-        for (topic, payload, expected) in [
-            ("a", r#"{"id":1,"tags":{"any":1}}"#, 0),
-            ("a", r#"{"id":1,"note":null}"#, 0),
-            ("a", r#"{"id":1,"note":"x"}"#, 1),
-            ("a", r#"{"id":1,"other":"x"}"#, 1),
-            ("b", r#"{"note":[1],"id":1}"#, 2),
-        ] {
-            let record = Bytes::from(format!("\0\0\0\0\x07{payload}"));
-            converter.decode(topic, Some(&record)).await.unwrap();
-            assert_eq!(warnings.unstored().len(), expected, "{payload}");
-        }
-        for warning in warnings.active() {
-            assert!(warning.kind == WarningKind::OmittedColumn && warning.message.contains("note"), "{warning:?}");
-        }
+        let undeclared = record(r#"{"id":1,"note":"x"}"#);
+        let error = converter.decode("a", Some(&undeclared)).await.unwrap_err();
+        assert!(error.kind == ErrorKind::Data && error.cause.ends_with("'note'"), "{error}");
+
+        let mut dropping = create("JsonSchema", &server.url, &[("drop.unknown.fields", "true")], false).unwrap();
+        assert_eq!(dropping.decode("a", Some(&undeclared)).await.unwrap().field("id"), Some(&Value::Int64(1)));
     });
 }

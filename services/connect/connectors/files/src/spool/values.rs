@@ -1,14 +1,14 @@
 //! Converts cells and JSON to the types of a schema. An error names the type but not the value, which may be personal.
 
 use highwater_calendar::{DAY_MS, iso};
-use highwater_calendar_zoned::{DateFormat, Dialect, Purpose, time_zone};
+use highwater_calendar_zoned::time_zone;
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{Config, Error, Problem, Result};
+use highwater_connect_converters::dates::StrictPattern;
 use highwater_formats::json::{Json, describe_kind, parse_scalar};
 
 const FORMATS_KEY: &str = "parser.timestamp.date.formats";
 const ZONE_KEY: &str = "parser.timestamp.timezone";
-const ZONE_LETTERS: [char; 3] = ['z', 'Z', 'X'];
 
 /// The `parser.*` keys.
 pub(super) struct Parser {
@@ -20,9 +20,11 @@ pub(super) struct Parser {
 impl Parser {
     pub fn new(config: &Config) -> std::result::Result<Self, Problem> {
         let zone = config.string(ZONE_KEY);
+        time_zone(zone).map_err(|error| Problem::new(ZONE_KEY, error))?;
+
         let mut patterns = Vec::new();
         for pattern in config.list(FORMATS_KEY) {
-            patterns.push(StrictPattern::new(pattern, zone)?);
+            patterns.push(StrictPattern::new(pattern, zone).map_err(|error| Problem::new(FORMATS_KEY, error))?);
         }
         Ok(Self { patterns, reads_iso: !config.is_set(FORMATS_KEY), is_utc: zone == "UTC" })
     }
@@ -98,53 +100,9 @@ impl Parser {
     }
 }
 
-/// A date pattern that, unlike Java's, neither ignores the end of a text nor carries a 13th month over.
-struct StrictPattern {
-    /// The pattern followed by NUL, which marks the end of the text.
-    whole: DateFormat,
-    /// The pattern in UTC, without a zone at its end.
-    local: DateFormat,
-    /// Whether fields follow the zone, so that `local` prints other numbers than it has read.
-    has_inner_zone: bool,
-}
-
-struct ParsedTime {
-    epoch_ms: i64,
-    wall_clock_ms: i64,
-}
-
-impl StrictPattern {
-    fn new(pattern: &str, zone: &str) -> std::result::Result<Self, Problem> {
-        let zone = time_zone(zone).map_err(|error| Problem::new(ZONE_KEY, error))?;
-        let compile = |text: &str| {
-            DateFormat::new(text, Dialect::SimpleDateFormat, Purpose::Parse)
-                .map_err(|error| Problem::new(FORMATS_KEY, error))
-        };
-        let local = pattern.trim_end_matches(ZONE_LETTERS);
-        let has_inner_zone = local.split('\'').step_by(2).any(|unquoted| unquoted.contains(ZONE_LETTERS));
-        Ok(Self { whole: compile(&format!("{pattern}\0"))?.in_zone(zone), local: compile(local)?, has_inner_zone })
-    }
-
-    fn parse(&self, text: &str) -> Option<ParsedTime> {
-        let epoch_ms = self.whole.parse(&format!("{text}\0")).ok()?;
-        let wall_clock_ms = self.local.parse(text).ok()?;
-
-        // A field that has carried over is printed as another number.
-        let printed = self.local.format(wall_clock_ms).ok()?;
-        let is_exact = numbers(&printed).zip(numbers(text)).all(|(printed, given)| printed == given);
-        (is_exact || self.has_inner_zone).then_some(ParsedTime { epoch_ms, wall_clock_ms })
-    }
-}
-
 /// The content of a string, or the JSON of anything else.
 pub(super) fn text_of(json: &Json) -> String {
     json.as_str().map_or_else(|| json.to_string(), str::to_owned)
-}
-
-/// The runs of digits, without leading zeros.
-fn numbers(text: &str) -> impl Iterator<Item = &str> {
-    let runs = text.split(|character: char| !character.is_ascii_digit()).filter(|run| !run.is_empty());
-    runs.map(|run| run.trim_start_matches('0'))
 }
 
 fn mismatch(kind: &Kind) -> Error {
