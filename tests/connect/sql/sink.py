@@ -116,19 +116,17 @@ def offsets_that_are_changed_over_rest_reach_the_target(it):
     it.expect(counts, [(2,), (2,), (3,)])
 
 
-def an_altered_header_is_reported_only_if_it_is_stored(it):
+def a_header_keeps_its_text(it):
     producer = Producer({"bootstrap.servers": it.broker.bootstrap})
-    producer.produce("headed", value='{"n": 1}', headers=[("unstored", "008"), ("agent", "007")])
+    producer.produce("headed", value='{"n": 1}', headers=[("agent", "007")])
     assert producer.flush(30) == 0
 
     it.sink("headed", SCHEMALESS | {"auto.create": True, "pk.mode": "record_header", "pk.fields": "agent"})
-    it.expect("SELECT agent, n FROM headed", [(7, 1)])
-    wait_for("a warning", lambda: 'the header "agent"' in str(it.worker.status("headed")))
-    assert "unstored" not in str(it.worker.status("headed"))
+    it.expect("SELECT agent, n FROM headed", [("007", 1)])
 
 
 CHECKS = [records_insert_upsert_update_and_delete_rows, keys_that_differ_in_case_accents_or_spaces_stay_apart,
           a_new_field_adds_a_column_once_that_is_allowed, nested_values_become_json_or_arrays,
           json_without_schemas_creates_and_extends_a_table, json_without_schemas_takes_the_types_of_existing_columns,
           a_refused_record_follows_the_error_tolerance, offsets_that_are_changed_over_rest_reach_the_target,
-          an_altered_header_is_reported_only_if_it_is_stored]
+          a_header_keeps_its_text]

@@ -30,11 +30,6 @@ pub trait Connector: Send + Sync {
         Vec::new()
     }
 
-    /// The headers whose values a sink writes to its target. The worker warns if the header converter alters one.
-    fn stored_headers(&self, _config: &Config) -> StoredHeaders {
-        StoredHeaders::None
-    }
-
     /// Splits the work into at most `tasks_max` tasks, and returns for each the keys to add to the connector's
     /// configuration. They are stored, so they must hold no secret.
     ///
@@ -75,28 +70,6 @@ pub enum Delivery {
     ExactlyOnce,
     /// Once, or again after a crash.
     AtLeastOnce,
-}
-
-/// The headers whose values a sink writes to its target.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StoredHeaders {
-    /// No header, as far as the connector knows.
-    None,
-    /// The headers with these keys.
-    Named(Vec<String>),
-    /// Every header.
-    All,
-}
-
-impl StoredHeaders {
-    /// Whether the header with this key is stored.
-    pub fn contains(&self, key: &str) -> bool {
-        match self {
-            Self::None => false,
-            Self::Named(names) => names.iter().any(|name| name == key),
-            Self::All => true,
-        }
-    }
 }
 
 /// A running task.

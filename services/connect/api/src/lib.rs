@@ -32,7 +32,7 @@ pub use highwater_security::acl::{Operation as AclOperation, ResourceType};
 
 pub use self::access::{Access, Hosts};
 pub use self::cache::SchemaCache;
-pub use self::connector::{Connector, Context, Delivery, Direction, OffsetChange, StoredHeaders, Task};
+pub use self::connector::{Connector, Context, Delivery, Direction, OffsetChange, Task};
 pub use self::error::{Error, ErrorKind, Result, tolerates_errors};
 pub use self::pattern::Pattern;
 pub use self::permit::{Authority, Need, Permit};

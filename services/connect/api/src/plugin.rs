@@ -108,11 +108,6 @@ pub trait HeaderConverter {
 
     /// The data in `bytes`.
     fn decode(&mut self, bytes: Option<&Bytes>) -> Result<Data>;
-
-    /// Whether [`decode`](Self::decode) loses information of these bytes without a warning of its own.
-    fn alters(&self, _bytes: &[u8]) -> bool {
-        false
-    }
 }
 
 /// Everything that a configuration can name.

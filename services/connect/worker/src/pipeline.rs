@@ -11,8 +11,7 @@ use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{
     Config, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Permit, Plugin, Predicate,
-    Problem, Properties, Record, Setup, Side, StoredHeaders, Transform, WarningKind, Warnings, find_plugin,
-    with_prefix,
+    Problem, Properties, Record, Setup, Side, Transform, WarningKind, Warnings, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
@@ -40,8 +39,6 @@ pub(crate) struct Pipeline {
     key: Instance<dyn Converter>,
     value: Instance<dyn Converter>,
     header: Instance<dyn HeaderConverter>,
-    /// The headers that the sink stores, until one has had a warning.
-    checked_headers: StoredHeaders,
     retries: Retries,
     warnings: Warnings,
 }
@@ -90,9 +87,8 @@ impl Pipeline {
 
         match (steps(recipe), key, value, header) {
             (Ok(steps), Ok(key), Ok(value), Ok(header)) => {
-                let checked_headers = recipe.connector.stored_headers(&recipe.context.config);
                 let warnings = recipe.context.warnings.clone();
-                Ok(Self { steps, key, value, header, checked_headers, retries, warnings })
+                Ok(Self { steps, key, value, header, retries, warnings })
             }
             (steps, key, value, header) => {
                 let problems = [steps.err(), key.err(), value.err(), header.err()];
@@ -153,28 +149,6 @@ impl Pipeline {
     ) -> Result<Record, Fault> {
         let retries = self.retries;
         retries.apply(host, async || self.decode_once(topic, origin, raw).await).await
-    }
-
-    /// Warns if the converter has altered a header that the transforms have kept, and that the sink stores.
-    pub fn check_headers(&mut self, raw: &records::Record, transformed: &Record) {
-        let altered = raw.headers.iter().find(|(key, bytes)| {
-            self.checked_headers.contains(key)
-                && !key.starts_with(VERBATIM_PREFIX)
-                && bytes.as_ref().is_some_and(|bytes| self.header.plugin.alters(bytes))
-                && transformed.headers.iter().any(|header| header.key == *key)
-        });
-        let Some((key, _)) = altered else { return };
-
-        let message = format!(
-            "The header converter has changed the value of the header {key:?} in {}, as when 007 is read as 7. Set \
-             header.converter to StringConverter, or to ByteArrayConverter for binary headers, and copy such records \
-             again.",
-            transformed.topic
-        );
-        self.warnings.raise_lasting(WarningKind::Other, "header.converter", message);
-
-        // All records may have such a header, and the worker stores each lasting warning.
-        self.checked_headers = StoredHeaders::None;
     }
 
     async fn encode_once(&mut self, record: &Record) -> Result<OutgoingRecord, Fault> {

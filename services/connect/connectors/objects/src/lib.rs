@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
-    Result, SourceOffsets, StoredHeaders, Task,
+    Result, SourceOffsets, Task,
 };
 
 use self::budget::Budget;
@@ -55,10 +55,6 @@ impl Connector for S3Sink {
 
     fn delivery(&self, config: &Config) -> Delivery {
         if config.boolean("s3.conditional.writes") { Delivery::ExactlyOnce } else { Delivery::AtLeastOnce }
-    }
-
-    fn stored_headers(&self, config: &Config) -> StoredHeaders {
-        if config.list("kafka.columns").contains(&"headers") { StoredHeaders::All } else { StoredHeaders::None }
     }
 
     fn check(&self, config: &Config, access: &Access) -> Vec<Problem> {

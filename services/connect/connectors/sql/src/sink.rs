@@ -29,7 +29,7 @@ mod write;
 
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, OffsetChange, Pending, Problem, Result,
-    SourceOffsets, StoredHeaders, Task,
+    SourceOffsets, Task,
 };
 
 use self::offsets::OffsetTable;
@@ -64,15 +64,6 @@ impl Connector for SqlSink {
 
     fn direction(&self) -> Direction {
         Direction::Sink
-    }
-
-    fn stored_headers(&self, config: &Config) -> StoredHeaders {
-        if config.optional("pk.mode") != Some("record_header") {
-            return StoredHeaders::None;
-        }
-
-        let names: Vec<_> = config.list("pk.fields").into_iter().map(str::to_owned).collect();
-        if names.is_empty() { StoredHeaders::All } else { StoredHeaders::Named(names) }
     }
 
     fn delivery(&self, _: &Config) -> Delivery {

@@ -385,7 +385,6 @@ impl Reader<'_> {
         let decoded = self.pipeline.decode(&self.run.host, topic, origin, &raw).await;
         match decoded.and_then(|record| self.pipeline.transform(record)) {
             Ok(Some(record)) => {
-                self.pipeline.check_headers(&raw, &record);
                 self.batch.records.push(record);
                 self.dead_letters.remember(origin, raw);
             }
