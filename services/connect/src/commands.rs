@@ -29,6 +29,9 @@ pub(crate) enum Command {
     /// Create a connector from a `.properties` or JSON file.
     #[command(after_help = "Example: highwater connect create shop.properties --replace")]
     Create(Connected<CreateArgs>),
+    /// Change or remove single keys of a connector.
+    #[command(after_help = "Example: highwater connect set shop errors.tolerance=all")]
+    Set(Connected<SetArgs>),
     /// Show a connector's tasks with their lag, warnings and failures. Exits 1 if it or a task has failed.
     #[command(after_help = "Example: highwater connect status shop")]
     Status(Connected<Named>),
@@ -96,6 +99,18 @@ pub(crate) struct CreateArgs {
 }
 
 #[derive(clap::Args)]
+pub(crate) struct SetArgs {
+    #[command(flatten)]
+    connector: Named,
+    /// The keys to change.
+    #[arg(value_name = "KEY=VALUE", required_unless_present = "unset")]
+    pairs: Vec<String>,
+    /// Remove a key; repeatable.
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
+}
+
+#[derive(clap::Args)]
 pub(crate) struct AcknowledgeArgs {
     #[command(flatten)]
     connector: Named,
@@ -150,6 +165,7 @@ pub(crate) fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::List(options) => list(options),
         Command::Create(Connected { options, args }) => create(options, args),
+        Command::Set(Connected { options, args }) => set(options, args),
         Command::Status(Connected { options, args }) => status(options, args),
         Command::Acknowledge(Connected { options, args }) => acknowledge(options, args),
         Command::Pause(Connected { options, args }) => act(options, args, Put, "/pause", "paused"),
@@ -361,15 +377,30 @@ fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {
     Ok(table.print("")?)
 }
 
-fn transfer(options: &Options, args: &TransferArgs) -> Result<(), Failure> {
-    let mut body = json!({ "owner": args.to, "config": {} });
-    for pair in &args.set {
-        let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--set: expected KEY=VALUE"))?;
-        body["config"][key.trim()] = value.into();
+fn set(options: &Options, args: &SetArgs) -> Result<(), Failure> {
+    let mut patch = keys_of(&args.pairs)?;
+    for key in &args.unset {
+        patch[key] = Value::Null;
     }
 
+    options.call(Patch, &args.connector.path("/config"), Some(&patch))?;
+    Ok(options.confirm(&args.connector.name, "changed")?)
+}
+
+fn transfer(options: &Options, args: &TransferArgs) -> Result<(), Failure> {
+    let body = json!({ "owner": args.to, "config": keys_of(&args.set)? });
     options.call(Put, &args.connector.path("/owner"), Some(&body))?;
     Ok(options.confirm(&args.connector.name, "transferred")?)
+}
+
+/// The object of arguments in the form `KEY=VALUE`.
+fn keys_of(pairs: &[String]) -> Result<Value, Failure> {
+    let mut keys = json!({});
+    for pair in pairs {
+        let (key, value) = pair.split_once('=').ok_or_else(|| Failure::usage("expected KEY=VALUE"))?;
+        keys[key.trim()] = value.into();
+    }
+    Ok(keys)
 }
 
 fn items(array: &Value) -> &[Value] {

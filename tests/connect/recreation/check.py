@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import Broker, wait_for
 from servers import Worker, consume, produce
@@ -163,6 +163,10 @@ def the_mirror_reports_what_it_cannot_copy(scene: Scene) -> None:
         deletion.result(60)
     scene.delete("source.late")
     scene.resume("late")
+    wait_for("failure", lambda: "no longer has offset 1 of late-0" in str(scene.worker.status("late")))
+    assert 2 not in scene.copied("late")
+
+    scene.worker.call("PATCH", "/connectors/late/config", {"consumer.auto.offset.reset": "earliest"})
     scene.wait_for_warning("late", "deleted before their copy")
     scene.wait_for_warning("late", "source.late was deleted in the target")
     scene.wait_for_numbers("late", lambda: scene.copied("late"), [2])
@@ -172,11 +176,30 @@ def the_mirror_reports_what_it_cannot_copy(scene: Scene) -> None:
     assert "no longer lists" in scene.worker.log()
 
 
+def the_deletion_of_a_marker_does_not_stop_the_mirror(scene: Scene) -> None:
+    scene.create("marked", [])
+    producer = Producer({"bootstrap.servers": scene.bootstrap, "transactional.id": "marked"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("marked", "0")
+    producer.commit_transaction(60)
+
+    scene.worker.put("marked", scene.mirror("marked"))
+    wait_for("position of the marker", lambda: scene.wait_for_position_with_id("marked")["offset"]["offset"] == 1)
+    scene.stop("marked")
+    for deletion in scene.admin.delete_records([TopicPartition("marked", 0, 2)]).values():
+        deletion.result(60)
+    scene.write("marked", [1])
+    scene.resume("marked")
+    scene.wait_for_numbers("marked", lambda: scene.copied("marked"), [0, 1])
+
+
 def main() -> None:
     with Broker() as broker, Worker(broker.bootstrap, {"plugin.path": EXAMPLES}) as worker, Endpoint() as endpoint:
         scene = Scene(broker, worker)
         the_mirror_stores_positions_of_idle_topics_and_adopts_those_without_ids(scene)
         the_mirror_reports_what_it_cannot_copy(scene)
+        the_deletion_of_a_marker_does_not_stop_the_mirror(scene)
         every_record_of_each_incarnation_arrives_once(scene, endpoint)
     print("recreation: passed")
 

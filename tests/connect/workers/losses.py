@@ -122,7 +122,7 @@ def an_unknown_filter_is_rejected(worker: Worker) -> None:
         assert response.status_code == 400 and f"1 error(s):\n{key}:" in response.json()["message"], response.text
 
 
-def a_sink_reports_deleted_records(broker: Broker, admin: AdminClient, worker: Worker) -> None:
+def a_sink_stops_at_deleted_records(broker: Broker, admin: AdminClient, worker: Worker) -> None:
     write(broker, "events", "a b")
     start_sink(worker, "events", STRINGS)
     wait_for_file(worker, "events", "a b")
@@ -133,8 +133,17 @@ def a_sink_reports_deleted_records(broker: Broker, admin: AdminClient, worker: W
     for future in admin.delete_records([TopicPartition("events", 0, 4)]).values():
         future.result()
     worker.call("PUT", "/connectors/events/resume")
+    wait_for_failure(worker, "events", "offsets 2 to 3 of events-0 were deleted")
+    wait_for_file(worker, "events", "a b")
+
+    advice = worker.wait_for_tasks("events", "FAILED")["tasks"][0]["trace"].split("run: highwater ")[1]
+    subprocess.check_call([os.environ["HIGHWATER"], *advice.split(), "--url", worker.url])
     wait_for_file(worker, "events", "a b e")
     wait_for_warning(worker, "events", "lost_input", "offsets 2 to 3 of events-0")
+
+    key = "consumer.override.auto.offset.reset"
+    subprocess.check_call([os.environ["HIGHWATER"], "connect", "set", "events", "--unset", key, "--url", worker.url])
+    assert key not in worker.call("GET", "/connectors/events/config")
 
 
 def a_running_sink_reads_all_of_a_recreated_topic(broker: Broker, admin: AdminClient, worker: Worker) -> None:
@@ -261,7 +270,7 @@ def main() -> None:
         a_value_is_kept_or_stops_its_sink(broker, worker)
         any_worker_shows_and_acknowledges_a_warning(broker, worker)
         a_source_skips_a_record_that_is_too_large(broker, worker)
-        a_sink_reports_deleted_records(broker, admin, worker)
+        a_sink_stops_at_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)
         a_source_continues_in_a_topic_with_fewer_partitions(broker, worker)
         offsets_survive_new_partitions(broker, admin, worker)

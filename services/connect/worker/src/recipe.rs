@@ -73,6 +73,25 @@ pub(crate) enum Role {
     Admin,
 }
 
+/// A sink's `auto.offset.reset`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OffsetReset {
+    /// The default: to the earliest record, unless records before it were deleted unread.
+    UnlessSkipping,
+    To(Position),
+    Never,
+}
+
+impl OffsetReset {
+    pub fn position(self) -> Option<Position> {
+        match self {
+            Self::UnlessSkipping => Some(Position::Earliest),
+            Self::To(position) => Some(position),
+            Self::Never => None,
+        }
+    }
+}
+
 impl Order {
     /// The same order with no more than an owner's scope.
     pub fn within(self, scope: &Scope) -> Self {
@@ -241,13 +260,14 @@ impl Recipe {
         Session::open(host, &keys, &overrides, self.access())
     }
 
-    /// Where a sink continues if its offset is out of range; `None` if it fails instead.
-    pub fn offset_reset(&self) -> Result<Option<Position>, Problem> {
+    /// What a sink does without a valid offset.
+    pub fn offset_reset(&self) -> Result<OffsetReset, Problem> {
         let value = self.client_key(Role::Consumer, "auto.offset.reset");
         match value.map(|value| value.trim().to_ascii_lowercase()).as_deref() {
-            None | Some("earliest") => Ok(Some(Position::Earliest)),
-            Some("latest") => Ok(Some(Position::Latest)),
-            Some("none") => Ok(None),
+            None => Ok(OffsetReset::UnlessSkipping),
+            Some("earliest") => Ok(OffsetReset::To(Position::Earliest)),
+            Some("latest") => Ok(OffsetReset::To(Position::Latest)),
+            Some("none") => Ok(OffsetReset::Never),
             Some(_) => Err(Problem::new("consumer.override.auto.offset.reset", "must be earliest, latest or none")),
         }
     }

@@ -53,11 +53,10 @@ pub(crate) const SOURCE: Description = Description {
         Key::new(
             "consumer.auto.offset.reset",
             KeyType::Choice(&["earliest", "latest", "none"]),
-            "Where to start in a partition without an offset, or whose offset the source no longer has. With `none`, a \
-             new partition is copied from its start, and a missing offset fails the task.",
+            "Where to start in a partition without an offset, or whose offset the source no longer has. If unset or \
+             `none`, a new partition is copied from its start, and a missing offset fails the task.",
         )
-        .aliases(&["source.consumer.auto.offset.reset"])
-        .default("earliest"),
+        .aliases(&["source.consumer.auto.offset.reset"]),
         CONSUMER_CLIENT,
         Key::new(
             "heartbeats.replication.enabled",

@@ -5,7 +5,8 @@
 //! assigns the task's partitions to its consumer.
 //!
 //! Invariants:
-//! * A batch's offsets name its last record in each partition.
+//! * A batch's offsets name its last record in each partition, or a transaction's marker after that.
+//! * A position that the source no longer has fails the task, unless `consumer.auto.offset.reset` moves it.
 //! * A position applies only to the source topic whose id it has. One without an id is adopted, and stored again.
 //! * A position beyond a restore of the source goes back to the restored end. Its leader epoch shows that.
 //! * The offset syncs of a transaction describe exactly the batches in it.
@@ -73,6 +74,10 @@ struct Copied {
     position: Position,
     /// The source's leader epoch in which the position is valid.
     epoch: Option<LeaderEpoch>,
+    /// The end that the consumer has reached. The position moves there once the fetched records are handed on.
+    reached_end: Option<Offset>,
+    /// The position that the source has rejected. The next refresh finds out if the topic was created again.
+    out_of_range: Option<Offset>,
     /// Whether the position has to be stored even if no record follows it.
     is_dirty: bool,
     is_assigned: bool,
@@ -114,9 +119,9 @@ impl SourceTask {
             stored,
             replicas,
             consumer: consumer(context)?,
-            reset: match config.string("consumer.auto.offset.reset") {
-                "earliest" => Some(Position::Earliest),
-                "latest" => Some(Position::Latest),
+            reset: match config.optional("consumer.auto.offset.reset") {
+                Some("earliest") => Some(Position::Earliest),
+                Some("latest") => Some(Position::Latest),
                 _ => None,
             },
             syncs_topic,
@@ -199,6 +204,9 @@ impl SourceTask {
 
             let copied = self.partitions.get_mut(&partition).expect("it was just inserted");
             copied.bind(&partition.topic, ids, &self.warnings)?;
+            if let Some(offset) = copied.out_of_range {
+                return Err(missing_offset(&self.context, &partition, offset));
+            }
             if !copied.is_assigned {
                 copied.is_assigned = true;
                 let assign = Operation::Assign { partition: partition.clone(), from: copied.position };
@@ -262,6 +270,8 @@ impl SourceTask {
             ids: TopicIds { source: stored_ids.source, ..ids },
             position,
             epoch: stored.and_then(|stored| stored.epoch),
+            reached_end: None,
+            out_of_range: None,
             is_dirty,
             is_assigned: false,
             is_behind: false,
@@ -298,6 +308,7 @@ impl SourceTask {
         let Some(copied) = self.partitions.get_mut(partition) else { return };
         copied.is_behind = false;
         copied.epoch = self.consumer.position_epoch(partition).or(copied.epoch);
+        copied.reached_end = Some(end);
 
         // Otherwise an interruption would look the end up again, and skip what has arrived since.
         if !matches!(copied.position, Position::Offset(_)) {
@@ -317,9 +328,12 @@ impl SourceTask {
         if let Some(copied) = self.partitions.get_mut(partition) {
             copied.is_assigned = false;
             copied.is_behind = false;
+            copied.reached_end = None;
             if let Some(position) = reset {
                 copied.position = position;
                 copied.is_dirty = true;
+            } else if let ConsumeError::OutOfRange(offset) = error {
+                copied.out_of_range = Some(*offset);
             }
         }
         self.replicas.refresh.hurry();
@@ -355,8 +369,7 @@ impl SourceTask {
                 self.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
                 Ok(self.reset)
             }
-            ConsumeError::OutOfRange(_) => Err(Error::config(error)
-                .with_remedy("Change the connector's offsets, or set consumer.auto.offset.reset=earliest.")),
+            ConsumeError::OutOfRange(_) => Ok(None),
             ConsumeError::Refused(code) => check(code.code(), None).map(|()| None),
             ConsumeError::Damaged { .. } | ConsumeError::Unsupported(_) => Err(Error::failed(error)),
         }
@@ -393,15 +406,18 @@ impl SourceTask {
         batch
     }
 
-    /// Adds the positions that have changed without a record: by a reset, or by new topic ids.
+    /// Adds the positions that have changed without a record: by a reset, by new topic ids, or by markers.
     fn add_dirty_positions(&mut self, batch: &mut SourceBatch) {
         // A position may be past records that are fetched but not handed on yet.
         if !self.fetched.is_empty() {
             return;
         }
 
-        for copied in self.partitions.values_mut().filter(|copied| copied.is_dirty) {
-            if let Position::Offset(next) = copied.position {
+        for copied in self.partitions.values_mut() {
+            copied.move_to_end();
+            if copied.is_dirty
+                && let Position::Offset(next) = copied.position
+            {
                 batch.offsets.push(format::position(copied.key.clone(), next.0 - 1, copied.ids, copied.epoch));
                 copied.is_dirty = false;
             }
@@ -463,6 +479,7 @@ impl Copied {
             warnings.raise(WarningKind::LostInput, topic, message);
             self.position = Position::Earliest;
             self.epoch = None;
+            self.out_of_range = None;
             self.is_assigned = false;
             // An offset sync must not span both topics.
             self.open = None;
@@ -471,6 +488,16 @@ impl Copied {
         self.is_dirty |= self.ids != ids;
         self.ids = ids;
         Ok(())
+    }
+
+    /// Moves past the markers and aborted records before the end. Their deletion would otherwise look like a loss.
+    fn move_to_end(&mut self) {
+        if let Some(end) = self.reached_end.take()
+            && matches!(self.position, Position::Offset(next) if next < end)
+        {
+            self.position = Position::Offset(end);
+            self.is_dirty = true;
+        }
     }
 
     /// Moves past a record, and returns its copy.
@@ -500,6 +527,14 @@ fn is_recreated(earlier: Uuid, current: Uuid) -> bool {
 fn deleted_copy(topic: &str) -> Error {
     Error::failed(format_args!("topic {topic} was deleted in the target"))
         .with_remedy("For a complete copy, stop the connector, delete that topic again and its offsets, and resume.")
+}
+
+fn missing_offset(context: &Context, partition: &TopicPartition, offset: Offset) -> Error {
+    let cause = format!("the source no longer has offset {offset} of {partition}, which is the next to copy");
+    Error::failed(cause).with_remedy(format_args!(
+        "To continue at its earliest record, run: highwater connect set {} consumer.auto.offset.reset=earliest",
+        context.connector
+    ))
 }
 
 fn consumer(context: &Context) -> Result<Session> {

@@ -28,7 +28,7 @@ use super::{Request, Run, wrong_direction};
 use crate::Bug;
 use crate::admin::Admin;
 use crate::pipeline::Pipeline;
-use crate::recipe::Role;
+use crate::recipe::{OffsetReset, Role};
 use crate::session::Session;
 use crate::waiting::timeout;
 
@@ -113,7 +113,7 @@ async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Res
     let Task::Sink(sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
     let dead_letters = DeadLetters::open(run).await?;
 
-    // The reader resets positions itself, so that it can report what is lost.
+    // The reader resets positions itself, so that it finds out what a reset would skip.
     let fixed = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
     let session = recipe.session(&run.host, Role::Consumer, &fixed)?;
     session.operate(Operation::Subscribe { group: recipe.group(), topics });
@@ -190,7 +190,7 @@ impl Reader<'_> {
             stored.clear();
         }
 
-        let reset = self.run.recipe.offset_reset()?.unwrap_or(Position::Earliest);
+        let reset = self.run.recipe.offset_reset()?.position().unwrap_or(Position::Earliest);
         for partition in partitions {
             let committed = committed.get(&partition).copied();
             let durable = stored.get(&partition).copied().or(committed);
@@ -286,12 +286,12 @@ impl Reader<'_> {
                 }
                 Event::Fetched { partition, records, high_watermark } => {
                     if let Some(first) = records.first() {
-                        self.check_continuity(&partition, first.offset)?;
+                        self.check_continuity(&partition, first.offset).await?;
                     }
                     self.add_records(&partition, records, high_watermark.0).await?;
                 }
                 Event::ReachedEnd { partition, offset } => {
-                    self.check_continuity(&partition, offset.0)?;
+                    self.check_continuity(&partition, offset.0).await?;
                     self.note_end(&partition, offset.0);
                 }
                 Event::ConsumeFailed { partition, error } => self.handle_unreadable(partition, error).await?,
@@ -304,7 +304,7 @@ impl Reader<'_> {
     async fn handle_unreadable(&mut self, partition: TopicPartition, error: ConsumeError) -> Result<()> {
         let Some(state) = self.partitions.get_mut(&partition) else { return Ok(()) };
         let is_out_of_range = matches!(error, ConsumeError::OutOfRange(_));
-        if is_out_of_range && let Some(from) = self.run.recipe.offset_reset()? {
+        if is_out_of_range && let Some(from) = self.run.recipe.offset_reset()?.position() {
             state.is_reset = true;
             self.session.operate(Operation::Assign { partition, from });
             return Ok(());
@@ -333,7 +333,7 @@ impl Reader<'_> {
 
     /// Compares the `next` offset that was read with the position. A deposed leader can cause a reset too, so the task
     /// fails instead of passing records on again, and its next run asks the current leader.
-    fn check_continuity(&mut self, partition: &TopicPartition, next: i64) -> Result<()> {
+    async fn check_continuity(&mut self, partition: &TopicPartition, next: i64) -> Result<()> {
         let Some(state) = self.partitions.get_mut(partition) else { return Ok(()) };
         let is_reset = std::mem::take(&mut state.is_reset);
         let Some(position) = state.position else { return Ok(()) };
@@ -343,14 +343,32 @@ impl Reader<'_> {
         }
 
         if is_reset && next > position {
-            let last = next - 1;
-            let message = format_args!(
-                "offsets {position} to {last} of {partition} are skipped: its position was deleted. Fill the target \
-                 again from the source of these records."
-            );
-            self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
+            self.handle_deleted(partition, position, next - 1).await?;
         }
         Ok(())
+    }
+
+    /// Fails at offsets that were deleted before they were read, unless `auto.offset.reset` says to skip them.
+    async fn handle_deleted(&mut self, partition: &TopicPartition, first: i64, last: i64) -> Result<()> {
+        let recipe = &self.run.recipe;
+        if recipe.offset_reset()? != OffsetReset::UnlessSkipping {
+            let message = format_args!(
+                "offsets {first} to {last} of {partition} are skipped: its position was deleted. Fill the target \
+                 again from the source of these records."
+            );
+            recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
+            return Ok(());
+        }
+
+        // The next run cannot read again what the sink has buffered.
+        self.put().await?;
+        self.flush(Flush::All).await?;
+
+        let cause = format!("offsets {first} to {last} of {partition} were deleted before the sink has read them");
+        Err(Error::failed(cause).with_remedy(format_args!(
+            "To continue without them, run: highwater connect set {} consumer.override.auto.offset.reset=earliest",
+            recipe.name()
+        )))
     }
 
     async fn add_records(&mut self, partition: &TopicPartition, records: Vec<records::Record>, end: i64) -> Result<()> {
