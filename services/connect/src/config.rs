@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use highwater_client_options::login::registry_keys;
 use highwater_connect_api::{Access, Config, Error, Problem, Properties, with_prefix};
-use highwater_connect_worker::{Mode, Scope, Settings, StorageTopic, unknown_protections};
+use highwater_connect_worker::{Mode, STANDALONE_PREFIX, Scope, Settings, StorageTopic, unknown_protections};
 use highwater_platform::URL_KEY;
 use highwater_program::failure::Failure;
 use highwater_service_join::Membership;
@@ -122,11 +122,6 @@ impl WorkerConfig {
         ))
     }
 
-    /// Whether a replacement of this worker is likely to get another host name, and with it other offsets.
-    pub fn has_unstable_id(&self) -> bool {
-        standalone::depends_on_host_name(&self.keys) && standalone::is_in_container()
-    }
-
     /// The keys of all of the worker's clients.
     pub fn client_keys(&self) -> Properties {
         self.select(|key| CLIENT_KEYS.covers(key), &["bootstrap.servers"])
@@ -138,9 +133,12 @@ impl WorkerConfig {
             return self.settings(Mode::Distributed, group, worker_id);
         }
 
-        let group = format!("connect-standalone-{}", standalone::id(&self.keys).map_err(invalid)?);
-        let inherited_offsets = standalone::inherited_offsets(&self.keys).map_err(invalid)?;
-        Ok(Settings { inherited_offsets, ..self.settings(Mode::Standalone, &group, worker_id)? })
+        let id = standalone::id(&self.keys).map_err(invalid)?;
+        Ok(Settings {
+            is_named_after_host: standalone::is_named_after_host(&self.keys, &id),
+            inherited_offsets: standalone::inherited_offsets(&self.keys).map_err(invalid)?,
+            ..self.settings(Mode::Standalone, &format!("{STANDALONE_PREFIX}{id}"), worker_id)?
+        })
     }
 
     pub fn settings(&self, mode: Mode, group: &str, worker_id: &str) -> Result<Settings, Failure> {

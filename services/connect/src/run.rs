@@ -14,7 +14,7 @@ use highwater_program::terminal::sanitize::one_line;
 use highwater_service_join::{JoinOptions, Membership};
 use slog::{Logger, info, warn};
 
-use crate::config::{Environment, Sources, WorkerConfig, host_name, invalid};
+use crate::config::{Environment, Sources, WorkerConfig, invalid};
 use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
@@ -42,14 +42,6 @@ pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
     let (log, _flushed_when_dropped) = logging::start(log_settings).map_err(cannot_start)?;
     for warning in config.warnings() {
         warn!(log, "{}", one_line(&warning));
-    }
-    if config.has_unstable_id() {
-        warn!(
-            log,
-            "the offsets belong to this container's host name, so under another name sources copy everything again. \
-             Set connect.standalone.id={}",
-            host_name()
-        );
     }
 
     let process = Process { clock: Clock::start(), log, providers: config.providers.clone(), audit: Arc::default() };

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
+from urllib.request import urlopen
 
 from harness import Server, free_ports, wait_for
 
@@ -58,6 +59,7 @@ class Worker(Server):
     def __init__(self, bootstrap):
         super().__init__(Path.cwd())
         self.environment = {"PRIVATE": "value"}
+        self.arguments = FILES
         Path("plugins").mkdir()
         save(FILES[0], {"bootstrap.servers": bootstrap, "key.converter": JSON, "value.converter": JSON,
                         "key.converter.schemas.enable": "true", "value.converter.schemas.enable": "true",
@@ -70,7 +72,12 @@ class Worker(Server):
 
     def command(self):
         keys = [f"listeners={URL}", "config.providers=file,env", "connect.allowed.hosts=localhost"]
-        return [HIGHWATER, "connect", "run", *FILES, *(f"--set={key}" for key in keys)]
+        return [HIGHWATER, "connect", "run", *self.arguments, *(f"--set={key}" for key in keys)]
+
+    def restart_with(self, arguments):
+        self.kill()
+        self.arguments = arguments
+        self.start()
 
     def is_ready(self):
         """The checks wait for the worker's results, so that a kill can come at any time."""
@@ -117,6 +124,64 @@ def commands_manage_a_connector():
     connect("delete", name)
     for command in ("status", "pause", "delete", "offsets"):
         assert "not found" in connect(command, name, code=NOT_FOUND)
+
+
+def changes_over_rest_outlast_the_worker_until_the_file_changes(worker):
+    def names():
+        return [row["name"] for row in rows("list")]
+
+    def topic():
+        with urlopen(f"{URL}/connectors/filed/config", timeout=60) as response:
+            return json.load(response)["topic"]
+
+    keys = {"connector.class": "FileStreamSource", "file": "few.txt", "topic": "first"}
+    files = [*FILES, save("filed.properties", keys)]
+    worker.restart_with(files)
+    wait_for_state("filed", "RUNNING", ["RUNNING"])
+    for name in ("kept", "gone"):
+        connect("create", save(f"{name}.properties", keys))
+    connect("delete", "gone")
+    connect("stop", "kept")
+    connect("set", "filed", "topic=second")
+
+    worker.restart_with(files)
+    wait_for_state("kept", "STOPPED", [])
+    wait_for_state("filed", "RUNNING", ["RUNNING"])
+    assert topic() == "second" and "gone" not in names()
+    connect("offsets", "kept", "--reset")
+    connect("delete", "kept")
+
+    for name in ("third", "first"):
+        save("filed.properties", keys | {"topic": name})
+        worker.restart_with(files)
+        wait_for_state("filed", "RUNNING", ["RUNNING"])
+        assert topic() == name
+
+    connect("set", "filed", "topic=second")
+    worker.restart_with(FILES)
+    wait_for_state("local-file-source", "RUNNING", ["RUNNING"])
+    assert not {"filed", "kept"} & set(names())
+
+
+def a_new_host_name_copies_nothing_again(worker, bootstrap):
+    """The id of the first run stands for the host's old name."""
+    def copied():
+        options = ["-b", bootstrap, "--from", "earliest", "--exit-at-end", "--read-committed"]
+        return highwater("consume", "moved", *options, code=None).split()
+
+    Path("moved.txt").write_text("one\n")
+    keys = {"connector.class": "FileStreamSource", "file": "moved.txt", "topic": "moved"}
+    source = save("moved.properties", keys | {"value.converter": "StringConverter"})
+    with_id = ["-b", bootstrap, source, "--set=connect.standalone.id=old-host"]
+    worker.restart_with(with_id)
+    wait_for("first line", lambda: copied() == ["one"])
+
+    worker.restart_with(["-b", bootstrap, source])
+    wait_for("advice", lambda: "connect.standalone.id=old-host" in connect("status", "moved", "--json", code=None))
+
+    Path("moved.txt").write_text("one\ntwo\n")
+    worker.restart_with(with_id)
+    wait_for(lambda: f"each line once, not {copied()}", lambda: copied() == ["one", "two"])
 
 
 def the_status_names_a_failure():
@@ -183,6 +248,8 @@ def main(bootstrap, folder):
         the_status_names_a_failure()
         the_rest_api_names_only_what_is_allowed()
         the_hand_over_finds_the_program_or_says_how_to_get_it()
+        changes_over_rest_outlast_the_worker_until_the_file_changes(worker)
+        a_new_host_name_copies_nothing_again(worker, bootstrap)
         assert worker.stop() == OK
         assert "is a worker running there?" in connect("list", code=FAILED)
 

@@ -45,7 +45,7 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     Key::new(
         "connect.standalone.id",
         String,
-        "Names a standalone worker's offsets topic and transactions, so it must be unique and must not change. The \
+        "Names a standalone worker's topics and transactions, so it must be unique and must not change. The \
          default is the host's name.",
     ),
     Key::new(

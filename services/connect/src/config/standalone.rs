@@ -34,9 +34,7 @@ pub(super) fn id_file(offsets_file: &Path) -> PathBuf {
 
 /// The worker's id: from its key, else as it was recorded, else the host's name.
 pub(super) fn id(keys: &Config) -> Result<String, Problem> {
-    let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    let default = host_name().replace(|letter| !is_legal(letter), "-");
-
+    let default = default_id();
     let id = match (keys.optional(ID_KEY), offsets_file(keys).map(id_file)) {
         (Some(id), _) => id.to_owned(),
         (None, None) => default,
@@ -53,17 +51,18 @@ pub(super) fn id(keys: &Config) -> Result<String, Problem> {
     Ok(id)
 }
 
-/// Whether this process runs under Docker, Podman or Kubernetes.
-pub(super) fn is_in_container() -> bool {
-    let has_marker = ["/.dockerenv", "/run/.containerenv"].into_iter().any(|marker| Path::new(marker).exists());
-    has_marker || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+/// Whether a worker with these keys and this id would have other offsets under another host name.
+pub(super) fn is_named_after_host(keys: &Config, id: &str) -> bool {
+    let is_unset = |key| keys.optional(key).is_none_or(str::is_empty);
+    is_unset(ID_KEY) && is_unset("offset.storage.topic") && id == default_id()
 }
 
-/// Whether a worker with these keys finds its offsets only by the host's name.
-pub(super) fn depends_on_host_name(keys: &Config) -> bool {
-    ["group.id", "offset.storage.topic", ID_KEY, FILE_KEY]
-        .into_iter()
-        .all(|key| keys.optional(key).is_none_or(str::is_empty))
+fn default_id() -> String {
+    host_name().replace(|letter| !is_legal(letter), "-")
+}
+
+fn is_legal(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "._-".contains(letter)
 }
 
 /// The id in `file`. If there is none, `default` is written there and returned.

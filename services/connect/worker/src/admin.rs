@@ -67,6 +67,12 @@ impl Admin {
         self.retry(attempt).await
     }
 
+    /// The names of all topics that the client may describe.
+    pub async fn topic_names(&self) -> Result<Vec<String>> {
+        let listing = self.retry(async || self.session.call(Target::Any, topics::list()).await).await?;
+        Ok(listing.topics.into_iter().filter_map(|topic| topic.name).collect())
+    }
+
     /// The ids of these topics, if the brokers have ids.
     pub async fn topic_ids(&self, names: &[&str]) -> Result<BTreeMap<String, TopicId>> {
         let attempt = async || {

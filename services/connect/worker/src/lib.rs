@@ -49,7 +49,7 @@ pub use self::keys::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 pub use self::outline::{Outline, Section};
 pub use self::owner::{Denial, Ownership, Scope};
 pub use self::protection::unknown_protections;
-pub use self::settings::{Mode, Settings, StorageTopic};
+pub use self::settings::{Mode, STANDALONE_PREFIX, Settings, StorageTopic};
 pub use self::trial::{Sample, try_connector};
 pub use self::view::{
     ConnectorInfo, ConnectorStatus, Offsets, Progress, Rejection, State, Status, StatusWarning, Target,

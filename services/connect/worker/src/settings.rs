@@ -8,6 +8,9 @@ use highwater_connect_api::{Access, Properties, SourceOffsets};
 
 use crate::Scope;
 
+/// The start of a standalone worker's group, which its id follows.
+pub const STANDALONE_PREFIX: &str = "connect-standalone-";
+
 /// A worker's configuration. It has secrets, so it cannot be printed.
 #[derive(Clone)]
 pub struct Settings {
@@ -15,9 +18,11 @@ pub struct Settings {
     pub mode: Mode,
     /// `group.id`. It is also the prefix of transactional ids.
     pub group: String,
+    /// Whether the offsets topic is named after the host, for want of a key.
+    pub is_named_after_host: bool,
     /// The advertised host and port of its REST API.
     pub worker_id: String,
-    /// `config.storage.*`. A standalone worker does not use it.
+    /// `config.storage.*`. A standalone worker uses it only for changes over REST.
     pub config_topic: StorageTopic,
     /// `offset.storage.*`.
     pub offset_topic: StorageTopic,
@@ -63,7 +68,7 @@ pub struct Settings {
 /// Whether a worker works alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// It runs all connectors, and keeps only their offsets across a restart.
+    /// It runs all connectors.
     Standalone,
     /// It shares connectors and tasks with the other workers of its group.
     Distributed,
@@ -95,6 +100,7 @@ impl Settings {
         Self {
             mode,
             group: group.to_owned(),
+            is_named_after_host: false,
             worker_id: worker_id.to_owned(),
             config_topic: topic("configs"),
             offset_topic: topic("offsets"),

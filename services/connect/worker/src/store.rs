@@ -11,10 +11,13 @@
 //! * [`update`] is serializable across workers. All write with one transactional id, so starting a transaction fences
 //!   any other writer, and a commit succeeds only if nobody has started since.
 //!
-//! A standalone worker keeps configurations and statuses only in its copy.
+//! A standalone worker keeps configurations and statuses only in its copy, and stores its [`edits`].
 
 mod configs;
+mod edits;
 mod offsets;
+mod other_hosts;
+mod scan;
 mod statuses;
 mod topics;
 mod warnings;
@@ -29,7 +32,9 @@ use highwater_client_machine::{Event, Operation, OutgoingRecord, Position, Topic
 use highwater_connect_api::{Error, ErrorKind, Result};
 
 pub(crate) use self::configs::{Configs, RestartRequest, Stored, TASK_CLASS};
+use self::edits::Edits;
 pub(crate) use self::offsets::{ConnectorOffsets, OffsetStore};
+pub(crate) use self::other_hosts::check_other_hosts;
 pub(crate) use self::statuses::Statuses;
 use self::topics::Damage;
 pub(crate) use self::topics::check;
@@ -75,6 +80,7 @@ pub(crate) struct Stores {
     pub warnings: WarningStore,
     /// The partitions whose last fetch has failed, and why.
     pub unreadable: BTreeMap<TopicPartition, String>,
+    edits: Edits,
     /// The next offset to read in each partition.
     positions: BTreeMap<TopicPartition, i64>,
     /// Of the update that is under way.
@@ -231,6 +237,9 @@ async fn start_loading(node: &Node, reader: &Session) -> Result<BTreeMap<TopicPa
     node.change(|shared| shared.cluster_id = cluster_id);
     for store in Store::ALL.into_iter().filter(|store| !store.is_in_memory(&node.settings)) {
         topics::ensure(node, store).await?;
+    }
+    if node.settings.mode == Mode::Standalone {
+        edits::load(node).await?;
     }
 
     // Reading begins last, or a fetch from one empty partition would keep the others waiting until it times out.
@@ -442,6 +451,7 @@ async fn attempt_update<T>(
 ) -> std::result::Result<T, Rejection> {
     if node.settings.mode == Mode::Standalone {
         let (entries, result) = decide(&node.read().stores)?;
+        edits::save(node, &entries).await?;
         append(node, entries).await?;
         return Ok(result);
     }

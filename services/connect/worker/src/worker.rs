@@ -14,7 +14,9 @@ use crate::node::{Node, ROOT_LOGGER, Shared};
 use crate::recipe::Order;
 use crate::store::{self, Entry, RestartRequest, Store, Stored, Stores};
 use crate::waiting::{sleep, timeout};
-use crate::{ConnectorInfo, ConnectorStatus, Host, Level, Rejection, Settings, State, Status, StatusWarning, Target};
+use crate::{
+    ConnectorInfo, ConnectorStatus, Host, Level, Mode, Rejection, Settings, State, Status, StatusWarning, Target,
+};
 use crate::{membership, reporter};
 
 /// The most connectors of a group.
@@ -359,8 +361,12 @@ impl Worker {
     }
 
     async fn submit_operator_connectors(self) {
+        // A standalone worker has already compared the connectors that it has loaded with their files.
+        let is_standalone = self.0.settings.mode == Mode::Standalone;
         for (name, config) in &self.0.settings.operator_connectors {
-            while let Err(rejection) = self.put(name, Target::Started, |_| Ok(config.clone())).await {
+            let configure =
+                |current: Option<&Properties>| Ok(current.filter(|_| is_standalone).unwrap_or(config).clone());
+            while let Err(rejection) = self.put(name, Target::Started, configure).await {
                 self.0.log(Level::Error, Some(name), format_args!("cannot create connector {name}: {rejection}"));
                 if !matches!(rejection, Rejection::Failed(_)) {
                     break;

@@ -57,9 +57,13 @@ async fn starting_offsets(node: &Node, job: &Job, is_current: impl Fn(&Shared) -
     // A predecessor may have written to a partition that was added a moment ago.
     store::check(node, Store::Offsets).await?;
     store::catch_up(node, stores).await?;
-    let shared = node.read();
-    if !is_current(&shared) {
+    if !is_current(&node.read()) {
         return Err(Error::unavailable("its configuration has changed while it was starting"));
     }
-    Ok(shared.stores.offsets.of(&job.connector, node.settings.inherited_offsets.get(&job.connector)))
+
+    let offsets = node.read().stores.offsets.of(&job.connector, node.settings.inherited_offsets.get(&job.connector));
+    if node.settings.is_named_after_host && offsets.is_new() {
+        store::check_other_hosts(node, &job.connector).await?;
+    }
+    Ok(offsets)
 }

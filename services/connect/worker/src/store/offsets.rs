@@ -54,6 +54,11 @@ impl OffsetStore {
 }
 
 impl ConnectorOffsets {
+    /// Whether the connector has neither an offset nor a trace of a deleted one.
+    pub fn is_new(&self) -> bool {
+        self.offsets.is_empty() && self.keys.is_empty()
+    }
+
     /// The record that sets or deletes an offset.
     pub fn entry(&self, SourceOffset { partition, offset }: &SourceOffset) -> Entry {
         let new_key = || format!("[{},{partition}]", serde_json::Value::from(self.connector.as_str())).into();

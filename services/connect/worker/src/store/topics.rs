@@ -1,7 +1,8 @@
 //! Creates the configuration, offsets and status topics, and keeps checking that they can hold the workers' state.
 //!
 //! Invariants:
-//! * Only a starting worker creates a topic. One that is deleted, replaced or restored later is a [`Damage`].
+//! * Only a starting worker creates a topic that it follows. One that is deleted, replaced or restored later is a
+//!   [`Damage`].
 //! * Every partition of the offsets and status topics is read, also one that is added later.
 
 use std::rc::Rc;
@@ -29,16 +30,18 @@ pub(crate) struct Damage {
 
 /// Creates a store's topic unless it exists, checks it, and gives each of its partitions a position.
 pub(super) async fn ensure(node: &Node, store: Store) -> Result<()> {
-    let mut compacted = store.topic(&node.settings).clone();
-    compacted.configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
-    let layout = admin(node).ensure_topic(&compacted).await?;
-    if let Some(damage) = misconfiguration(node, store, layout).await? {
-        return Err(damage.error);
-    }
-
+    let layout = create(node, store).await?;
     node.change(|shared| shared.stores.layouts.insert(store, layout));
     add_partitions(node, store, layout);
     Ok(())
+}
+
+/// Creates a store's topic unless it exists, and checks it.
+pub(super) async fn create(node: &Node, store: Store) -> Result<Layout> {
+    let mut compacted = store.topic(&node.settings).clone();
+    compacted.configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
+    let layout = admin(node).ensure_topic(&compacted).await?;
+    misconfiguration(node, store, layout).await?.map_or(Ok(layout), |damage| Err(damage.error))
 }
 
 /// Checks all topics for as long as it is polled.
