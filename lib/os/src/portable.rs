@@ -137,6 +137,11 @@ pub fn is_exclusive(_file: &File) -> bool {
     false
 }
 
+/// Is false, so a folder source goes only by a file's age.
+pub fn has_writer(_file: &File) -> bool {
+    false
+}
+
 /// Is unknown, so each restart after a crash counts as a power loss.
 pub fn boot_id() -> Option<u128> {
     None

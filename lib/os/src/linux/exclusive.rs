@@ -1,26 +1,51 @@
-//! Checks that nobody else can read a file, such as a backup that has linked or opened it.
+//! Finds out by a lease who else has a file open, such as a backup that reads it or a program that still writes it.
 
 use std::fs::File;
+use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 
 /// From `asm-generic/fcntl.h`.
 const F_SETSIG: libc::c_int = 10;
+/// NFS, CIFS and SMB2, from `linux/magic.h`. They also refuse a lease if their server has not delegated the file.
+const DELEGATING: [u32; 3] = [0x6969, 0xff53_4d42, 0xfe53_4d42];
 
 /// Whether a file has one name, and is open or mapped nowhere else on this machine.
 ///
 /// The kernel grants a write lease only to a file's sole opener. Where it grants none, as for a file of another user,
 /// the result is false.
 pub fn is_exclusive(file: &File) -> bool {
-    // SAFETY: these commands take an integer and no memory, and the descriptor is open.
-    let set = |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) == 0 };
-
-    // An open during the lease raises a signal. The default, SIGIO, would end the process; SIGURG is ignored.
-    if !set(F_SETSIG, libc::SIGURG) || !set(libc::F_SETLEASE, libc::F_WRLCK) {
+    if take_lease(file, libc::F_WRLCK).is_err() {
         return false;
     }
     let has_one_name = file.metadata().is_ok_and(|metadata| metadata.nlink() == 1);
-    set(libc::F_SETLEASE, libc::F_UNLCK) && has_one_name
+    control(file, libc::F_SETLEASE, libc::F_UNLCK).is_ok() && has_one_name
+}
+
+/// Whether a file is known to be open for writing on this machine. `file` must be open only for reading.
+///
+/// It is not known for a file of another user without `CAP_LEASE`, or on a network file system.
+pub fn has_writer(file: &File) -> bool {
+    let is_local = || rustix::fs::fstatfs(file).is_ok_and(|status| !DELEGATING.contains(&(status.f_type as u32)));
+    match take_lease(file, libc::F_RDLCK) {
+        Ok(()) => {
+            _ = control(file, libc::F_SETLEASE, libc::F_UNLCK);
+            false
+        }
+        Err(error) => error.kind() == io::ErrorKind::WouldBlock && is_local(),
+    }
+}
+
+fn take_lease(file: &File, kind: libc::c_int) -> io::Result<()> {
+    // An open during the lease raises a signal. The default, SIGIO, would end the process; SIGURG is ignored.
+    control(file, F_SETSIG, libc::SIGURG)?;
+    control(file, libc::F_SETLEASE, kind)
+}
+
+fn control(file: &File, command: libc::c_int, value: libc::c_int) -> io::Result<()> {
+    // SAFETY: this module's commands take an integer and no memory, and the descriptor is open.
+    let result = unsafe { libc::fcntl(file.as_raw_fd(), command, value) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 #[cfg(test)]
