@@ -25,7 +25,8 @@ def changes(reader, data):
     except (ValueError, ArithmeticError):
         return None
     if text[end:].strip(" \n\r\t"):
-        return {ERROR}
+        # Both converters read leading zeros.
+        return None if text[end].isdigit() else {ERROR}
 
     drops = reader.get("drop.unknown.fields") == "true"
     if reader["schemas.enable"] == "false":
@@ -87,7 +88,7 @@ def without_schema(value):
         for part in value.values() if isinstance(value, dict) else value:
             yield from without_schema(part)
     elif isinstance(value, Real):
-        places = len(value.normalize().as_tuple().digits) - 1
+        places = max(len("".join(map(str, value.as_tuple().digits)).strip("0")) - 1, 0)
         if value not in (Decimal(repr(float(value))), Decimal(f"{float(value):.{places}e}")):
             yield KEPT
     elif isinstance(value, int) and not -2**63 <= value < 2**63:

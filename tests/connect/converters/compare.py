@@ -17,7 +17,7 @@ DECIMAL_WITHOUT_SCALE = re.compile(rb'data\.Decimal"(?:,"version":\d)?,"[^"]*":\
                                    rb'data\.Decimal"(?:,"version":\d)?,"(?!parameters"|version")')
 HUGE_EXPONENT = re.compile(rb"\de[-+]?\d{4}", re.IGNORECASE)
 TIME_OF_DAY = rb"\d\d:\d\d:\d\d\.\d{3}Z"
-EARLY_INSTANT = re.compile(rb"(?:\d{1,9}-\d\d-\d\d(?:T" + TIME_OF_DAY + rb")?|" + TIME_OF_DAY + rb")")
+INSTANT = re.compile(rb"(?:\d{1,9}-\d\d-\d\d(?:T" + TIME_OF_DAY + rb")?|" + TIME_OF_DAY + rb")")
 SIBLING_COLLECTIONS = re.compile(rb"[\]}].*[\[{]")
 
 
@@ -66,7 +66,7 @@ def changed_by_reader(case, ours, rewritten):
 
 def changed_by_writer(case, java, ours):
     """Whether the writers differ only in what Java's loses of equal values."""
-    _, writer, data, _ = case
+    reader, writer, data, _ = case
     if not isinstance(java[1], bytes):
         return java[1] == "!" and "schemas.enable" in writer and "Decimal:" in java[0] and b'"type"' not in data
     if ours[1] == "!":
@@ -74,10 +74,12 @@ def changed_by_writer(case, java, ours):
     if writer != HEADER:
         return False
 
-    has_early_instant = any(int(ms) < 86_400_000 for ms in re.findall(r"Date:(-?\d+)", java[0]))
-    if has_early_instant and EARLY_INSTANT.sub(b"", java[1]) == EARLY_INSTANT.sub(b"", ours[1]):
-        return True
-    return b'"default"' in data and ours[1].count(b":null") > java[1].count(b":null")
+    theirs, own = java[1], ours[1]
+    if any(int(ms) < 86_400_000 for ms in re.findall(r"Date:(-?\d+)", java[0])):
+        theirs, own = INSTANT.sub(b"", theirs), INSTANT.sub(b"", own)
+    if '"default"' in reader.get("schema.content", "") or b'"default"' in data:
+        return bool(re.fullmatch(re.escape(own).replace(b":null", b":.*"), theirs, re.DOTALL))
+    return theirs == own
 
 
 def verdict(case, java, ours, rewritten):

@@ -68,8 +68,8 @@ impl InsertHeader {
         let converters = header_converters();
         let simple = find_plugin(&converters, "SimpleHeaderConverter", |plugin| &plugin.description)
             .expect("plugin is built in");
-        let literal = possibly_empty(&setup.config, "value.literal")?.to_owned();
-        let data = (simple.create)(setup)?.decode(Some(&literal.into()))?;
+        let literal = Some(possibly_empty(&setup.config, "value.literal")?).filter(|literal| *literal != "null");
+        let data = (simple.create)(setup)?.decode(literal.map(|literal| literal.to_owned().into()).as_ref())?;
         Ok(Box::new(Self(Header { key: setup.config.string("header").to_owned(), data })))
     }
 }
