@@ -46,7 +46,7 @@ def rows_arrive_once_across_kills(broker: Broker, worker: Worker) -> None:
 
     def is_within_a_file() -> bool:
         offsets = worker.call("GET", "/connectors/rows/offsets")["offsets"]
-        return any(entry["offset"]["offset"] < rows for entry in offsets)
+        return any(entry["offset"].get("offset", rows) < rows for entry in offsets)
 
     for first in range(0, 3 * rows, rows):
         deliver(folder / "a.txt", "n\n" + "".join(f"{number}\n" for number in range(first, first + rows)))
@@ -65,15 +65,13 @@ def rows_arrive_once_across_kills(broker: Broker, worker: Worker) -> None:
 def a_slow_writer_loses_nothing(broker: Broker, worker: Worker) -> None:
     folder = start(worker, "slow", "LineDelimited", {"cleanup.policy": "DELETE"})
     with open(folder / "a.txt", "wb", buffering=0) as file:
-        for part in (b"on", b"e\ntw", b"o\n"):
-            file.write(part)
-            time.sleep(1)
-        wait_until_empty(folder)
-        file.write(b"three\n")
+        file.write(b"one\ntw")
+        wait_for("a warning", lambda: "still open for writing" in str(worker.status("slow")))
+        file.write(b"o\nthree\n")
 
-    wait_for_messages(broker.bootstrap, "slow", 3)
+    wait_until_empty(folder)
     assert payloads(broker, "slow") == ["one", "two", "three"]
-    wait_for("a warning", lambda: "raise file.minimum.age.ms" in str(worker.status("slow")))
+    wait_for("the end of the warning", lambda: "warnings" not in str(worker.status("slow")))
 
 
 def a_malformed_file_halts_until_it_is_corrected(broker: Broker, worker: Worker) -> None:

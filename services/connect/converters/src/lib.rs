@@ -23,11 +23,11 @@ use self::json::JsonConverter;
 use self::primitive::{Binary, ByteArrayConverter};
 use self::string::StringConverter;
 
-/// The key of the converters whose payloads can have more than their schema.
-const DROP_UNKNOWN_FIELDS: Key = Key::new(
+/// The key of converters and sources whose input can have more than its schema.
+pub const DROP_UNKNOWN_FIELDS: Key = Key::new(
     "drop.unknown.fields",
     KeyType::Boolean,
-    "Whether a member that the schema lacks is left out. Otherwise it is an error of its record, unless it is null.",
+    "Whether a field that the schema lacks is left out. Otherwise it is an error of its record, unless it is null.",
 )
 .default("false");
 

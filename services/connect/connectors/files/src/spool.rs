@@ -1,12 +1,14 @@
 //! SpoolDir's sources, which read the files of a folder and then move or delete them.
 //!
 //! * A file leaves the folder only after a commit of all its records, and only if it is still the file that was read.
+//! * A file that is known to be open for writing is not removed, and its incomplete last line is not read.
 //! * An offset applies to a file only if the file starts with the bytes that the offset was taken after.
 //!
 //! Deliberately absent: several tasks for one folder, and compressed files.
 
 mod cleanup;
 mod folder;
+mod header;
 mod input;
 mod json;
 mod keys;
@@ -29,6 +31,7 @@ use highwater_connect_api::{
     Problem, Result, Source, SourceBatch, SourceOffset, SourceOffsets, Task,
 };
 
+use self::header::LastHeader;
 use self::progress::Progress;
 use self::settings::{Format, Settings};
 use self::spooler::Spooler;
@@ -81,7 +84,7 @@ impl Connector for SpoolDir {
         Box::pin(async move {
             let OffsetChange::Source(changes) = change else { return Ok(()) };
             let mut offsets = changes.iter().filter_map(|change| change.offset.as_ref());
-            if offsets.all(|offset| Progress::parse(offset).is_some()) {
+            if offsets.all(|offset| Progress::parse(offset).is_some() || LastHeader::parse(offset).is_some()) {
                 return Ok(());
             }
             Err(Error::config("the offset is not one that this connector has written")

@@ -84,7 +84,7 @@ fn remove(input: &Input, claimed: &Path, target: Option<&Path>) -> io::Result<bo
         fs::create_dir_all(folder)?;
     }
 
-    if !is_at(&input.path)? {
+    if !is_at(&input.path)? || highwater_os::has_writer(&input.file) {
         return Ok(false);
     }
     fs::rename(&input.path, claimed)?;

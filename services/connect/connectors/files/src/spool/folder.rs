@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
-use std::fs::{self, Metadata};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,8 @@ use highwater_connect_api::{Config, Error, Problem, Result, WarningKind, Warning
 
 use super::cleanup::{CLAIM_SUFFIX, with_suffix};
 use super::progress::Version;
-use super::settings::Settings;
-use crate::explain;
+use super::settings::{Policy, Settings};
+use crate::{explain, open_regular, read_at};
 
 /// The most files of one listing. The others are left for the next.
 const CANDIDATES_MAX: usize = 10_000;
@@ -104,9 +104,35 @@ impl<'a> Listing<'a> {
         }
 
         self.settings.pattern.check()?;
-        self.warnings.retain(WarningKind::StalledInput, |name| self.blocked.contains(name));
         self.settings.order.keep_first(&mut candidates);
+        candidates.retain(|candidate| {
+            let is_waiting = self.waits_for_writer(candidate);
+            if is_waiting {
+                self.block(&candidate.name, "it is still open for writing.");
+            }
+            !is_waiting
+        });
+        self.warnings.retain(WarningKind::StalledInput, |name| self.blocked.contains(name));
         Ok(candidates)
+    }
+
+    /// A file that cannot be opened does not wait, so that reading it reports the cause.
+    fn waits_for_writer(&self, Candidate { path, version, .. }: &Candidate) -> bool {
+        let Ok(Some(file)) = open_regular(&self.settings.access, path, File::options().read(true)) else {
+            return false;
+        };
+
+        // A file that stays in the folder is followed while it grows. A line break in UTF-16 has two bytes.
+        let is_followed = || {
+            let end = read_at(&file, version.length.saturating_sub(2), 2).unwrap_or_default();
+            self.settings.policy == Policy::Keep && matches!(end[..], [.., b'\n'] | [b'\n', 0])
+        };
+        highwater_os::has_writer(&file) && !is_followed()
+    }
+
+    fn block(&mut self, name: &str, obstacle: &str) {
+        self.warnings.raise(WarningKind::StalledInput, name, format_args!("{name} is not read: {obstacle}"));
+        self.blocked.insert(name.to_owned());
     }
 
     fn maybe_descend(&mut self, folder: PathBuf) {
@@ -125,8 +151,7 @@ impl<'a> Listing<'a> {
         }
 
         if let Some(obstacle) = self.obstacle(&path, metadata) {
-            self.warnings.raise(WarningKind::StalledInput, &name, format_args!("{name} is not read: {obstacle}"));
-            self.blocked.insert(name);
+            self.block(&name, &obstacle);
             return None;
         }
 

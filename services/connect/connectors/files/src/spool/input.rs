@@ -9,6 +9,7 @@ use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Data, Error, Header, Record, Result, SourceBatch};
 
 use super::folder::Candidate;
+use super::header::LastHeader;
 use super::json::truncated_lines;
 use super::layout::{Layout, string};
 use super::mapping::Entry;
@@ -74,22 +75,17 @@ impl Input {
         self.file.metadata().map_err(|error| explain(&error))
     }
 
-    /// A column or member that `value.schema` lacks.
-    pub fn omitted(&self) -> Option<&str> {
-        self.layout.as_ref()?.omitted()
-    }
-
     /// The columns from which the file's schema was generated.
     pub fn generated_columns(&self) -> Option<&[String]> {
         self.layout.as_ref()?.generated_columns()
     }
 
     /// Reads one batch, up to a [`failure`](Self::failure). `None`, without progress, if the file is being written.
-    pub fn read(&mut self, settings: &Settings) -> Result<Option<SourceBatch>> {
+    pub fn read(&mut self, settings: &Settings, last_header: Option<&LastHeader>) -> Result<Option<SourceBatch>> {
         let before = self.progress;
         let mut batch = SourceBatch::default();
         if self.layout.is_none() {
-            self.detect_layout(settings)?;
+            self.detect_layout(settings, last_header)?;
         }
         if let Some(mut layout) = self.layout.take() {
             self.read_records(&mut layout, settings, &mut batch)?;
@@ -108,12 +104,17 @@ impl Input {
         Ok(Version::of(&self.metadata()?) != self.progress.version)
     }
 
-    fn detect_layout(&mut self, settings: &Settings) -> Result<()> {
+    fn detect_layout(&mut self, settings: &Settings, last_header: Option<&LastHeader>) -> Result<()> {
         let length = self.progress.version.length;
         let head = read_at(&self.file, 0, settings.line_bytes_max.max(CHUNK_BYTES))?;
         let tail = read_at(&self.file, length.saturating_sub(CHUNK_BYTES as u64), CHUNK_BYTES)?;
 
         let detected = Layout::detect(&head, &tail, settings).and_then(|layout| {
+            let columns = layout.as_ref().and_then(Layout::generated_columns).filter(|_| self.progress.records == 0);
+            if let Some((last_header, columns)) = last_header.zip(columns) {
+                last_header.check(&self.name, columns)?;
+            }
+
             let start = layout.as_ref().map_or(head.len(), |layout| layout.start);
             let is_truncated = start == head.len() && (start as u64) < length;
             if is_truncated { Err(too_long(settings).about("the header")) } else { Ok((layout, start)) }

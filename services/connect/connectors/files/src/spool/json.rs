@@ -17,13 +17,11 @@ pub(super) struct Objects {
     schemas: Arc<Schemas>,
     /// A generated one has the members of all objects so far.
     mapping: Option<Mapping>,
-    /// The first member that `value.schema` lacks.
-    pub omitted_member: Option<String>,
 }
 
 impl Objects {
     pub fn new(schemas: &Arc<Schemas>) -> Self {
-        Self { schemas: Arc::clone(schemas), mapping: schemas.given.clone(), omitted_member: None }
+        Self { schemas: Arc::clone(schemas), mapping: schemas.given.clone() }
     }
 
     pub fn entry(&mut self, json: &Json) -> Result<Entry> {
@@ -39,12 +37,11 @@ impl Objects {
                 if new_names.len() == object.iter().count() {
                     return Err(Error::data("no member is a field of value.schema").with_remedy("Correct either."));
                 }
-                self.omitted_member.get_or_insert_with(|| new_names[0].to_owned());
                 mapping
             }
             _ => self.mapping.insert(self.extended(new_names)?),
         };
-        Ok(mapping.entry(self.schemas.parser.members(&mapping.value, mapping.fields(), json)?))
+        Ok(mapping.entry(self.schemas.parser.members(&mapping.value, mapping.definition(), json)?))
     }
 
     fn extended(&self, new_names: Vec<&str>) -> Result<Mapping> {

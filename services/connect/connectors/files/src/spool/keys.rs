@@ -33,7 +33,8 @@ const FOLDER_KEYS: &[Key] = &[
     Key::new(
         "file.minimum.age.ms",
         KeyType::Integer(0, i64::MAX),
-        "How long a file must be unchanged before it is read. It must exceed the longest pause of its writer.",
+        "How long a file must be unchanged before it is read. It must exceed the pauses of a writer that the \
+         worker cannot see.",
     )
     .default("5000"),
     Key::new(
@@ -76,6 +77,7 @@ const FOLDER_KEYS: &[Key] = &[
 
 const SCHEMA_KEYS: &[Key] = &[
     Key::new("value.schema", KeyType::String, "The struct of a value, in SpoolDir's JSON with `fieldSchemas`."),
+    highwater_connect_converters::DROP_UNKNOWN_FIELDS,
     Key::new("key.schema", KeyType::String, "The struct of a key. Its fields are copied from the value."),
     Key::new(
         "schema.generation.enabled",

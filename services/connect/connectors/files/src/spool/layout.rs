@@ -112,15 +112,6 @@ impl Layout {
     pub fn is_json(&self) -> bool {
         matches!(self.records, Records::Objects { .. } | Records::JsonTexts)
     }
-
-    /// A column or member that `value.schema` lacks.
-    pub fn omitted(&self) -> Option<&str> {
-        match &self.records {
-            Records::Rows(table) => table.omitted_column(),
-            Records::Objects { objects, .. } => objects.omitted_member.as_deref(),
-            Records::JsonTexts | Records::Lines => None,
-        }
-    }
 }
 
 pub(super) fn string(text: String) -> Data {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
+use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Struct, Type, Value};
 use highwater_connect_api::{Config, Data, Error, Problem, Result};
 
 use super::schema;
@@ -98,10 +98,14 @@ impl Mapping {
         schema::fields(&self.value)
     }
 
+    pub fn definition(&self) -> &Struct {
+        let Kind::Struct(id) = self.value.root().kind else { unreachable!("a value's schema is a struct") };
+        &self.value[id]
+    }
+
     /// The position of the value's field `name`.
     pub fn position(&self, name: &str) -> Option<usize> {
-        let Kind::Struct(id) = self.value.root().kind else { return None };
-        self.value[id].position(name)
+        self.definition().position(name)
     }
 
     /// `values` has one value for each field.

@@ -10,13 +10,14 @@ use highwater_connect_api::{
 
 use super::cleanup::{clean_up, maybe_restore};
 use super::folder::{Candidate, Listing, is_old_enough};
+use super::header::LastHeader;
 use super::input::Input;
 use super::progress::{Progress, Version};
 use super::settings::{Policy, Settings};
 
 /// The most files that wait for a commit, and the most that are watched. Each takes a file descriptor.
 const OPEN_FILES_MAX: usize = 64;
-/// How long a removed file stays open, in case its writer has only paused.
+/// How long a removed file stays open, in case a writer that cannot be seen has only paused.
 const WATCH_TIME: Duration = Duration::from_secs(600);
 
 /// The state of a task. Its methods block.
@@ -39,8 +40,7 @@ pub(super) struct Spooler {
     watched: VecDeque<(Input, SystemTime)>,
     /// The error that fails the task once the records before it are committed.
     halt: Option<Error>,
-    /// The columns of the last generated schema.
-    columns: Option<Vec<String>>,
+    last_header: Option<LastHeader>,
     awaits_commit: bool,
     is_trial: bool,
 }
@@ -70,7 +70,7 @@ impl Spooler {
             finished: Vec::new(),
             watched: VecDeque::new(),
             halt: None,
-            columns: None,
+            last_header: stored.get(&LastHeader::partition()).and_then(LastHeader::parse),
             awaits_commit: false,
             is_trial,
         }
@@ -190,7 +190,8 @@ impl Spooler {
 
     fn read(&mut self, mut input: Input, now: SystemTime) -> Result<SourceBatch> {
         let has_skipped = input.progress.skipped > 0;
-        let batch = input.read(&self.settings).map_err(|error| error.about(input.path.display()))?;
+        let batch = input.read(&self.settings, self.last_header.as_ref());
+        let batch = batch.map_err(|error| error.about(input.path.display()))?;
         self.last_read = (batch.is_some() && !input.is_removed).then(|| input.name.clone());
         if self.last_read.is_some() {
             self.store(&input.name, Some(input.progress));
@@ -199,7 +200,9 @@ impl Spooler {
         {
             self.handle_late_failure(&input, skipped);
         }
-        self.check_columns(&input);
+        if batch.is_some() {
+            self.store_header(&input);
+        }
 
         match &input.failure {
             Some(failure) if input.is_removed => self.handle_late_failure(&input, failure),
@@ -230,18 +233,12 @@ impl Spooler {
         self.warnings.raise(WarningKind::LostInput, &input.name, message);
     }
 
-    fn check_columns(&mut self, input: &Input) {
-        if let Some(column) = input.omitted() {
-            let message = format!("{column:.100} of {} is left out, since value.schema lacks it", input.name);
-            self.warnings.raise_lasting(WarningKind::OmittedColumn, "value.schema", message);
-        }
-
-        // A writer that reopens its file after the cleanup creates one whose first row is taken for the header.
-        if let Some(columns) = input.generated_columns()
-            && self.columns.replace(columns.to_vec()).is_some_and(|previous| previous != columns)
-        {
-            let message = format!("{} has other columns than the file before it. Check its first row.", input.name);
-            self.warnings.raise_lasting(WarningKind::Other, "schema.generation.enabled", message);
+    fn store_header(&mut self, input: &Input) {
+        let Some(columns) = input.generated_columns() else { return };
+        let header = LastHeader { file: input.name.clone(), columns: columns.to_vec() };
+        if self.last_header.as_ref() != Some(&header) {
+            self.changes.push(header.to_offset());
+            self.last_header = Some(header);
         }
     }
 

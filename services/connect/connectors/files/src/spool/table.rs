@@ -1,6 +1,6 @@
 //! Matches the columns of a CSV file with the fields of a schema.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_connect_api::{Config, Error, Problem, Result};
@@ -59,6 +59,8 @@ pub(super) struct Table {
     names: Vec<String>,
     /// The column of each field.
     columns: Vec<Option<usize>>,
+    /// The columns that no field takes.
+    unknown_columns: Vec<usize>,
 }
 
 impl Table {
@@ -108,19 +110,14 @@ impl Table {
             None => schemas.generate(names.iter().map(String::as_str).filter(|name| !name.is_empty()))?,
         };
         let columns = match_columns(&names, &mapping, options.is_case_sensitive)?;
-        Ok(Self { dialect, options, schemas: Arc::clone(schemas), mapping, names, columns })
+        let taken: BTreeSet<_> = columns.iter().flatten().collect();
+        let unknown_columns = (0..names.len()).filter(|column| !taken.contains(column)).collect();
+        Ok(Self { dialect, options, schemas: Arc::clone(schemas), mapping, names, columns, unknown_columns })
     }
 
-    /// The names of the columns, unless the schema is given.
+    /// The names in the header, unless the schema is given.
     pub fn generated_columns(&self) -> Option<&[String]> {
-        self.schemas.given.is_none().then_some(&self.names)
-    }
-
-    /// The first column that no field takes.
-    pub fn omitted_column(&self) -> Option<&str> {
-        self.schemas.given.as_ref()?;
-        let mut named = self.names.iter().enumerate().filter(|(_, name)| !name.is_empty());
-        named.find(|(column, _)| !self.columns.contains(&Some(*column))).map(|(_, name)| name.as_str())
+        (self.options.has_header && self.schemas.given.is_none()).then_some(&self.names)
     }
 
     /// `None` for a blank row.
@@ -141,6 +138,9 @@ impl Table {
         if let Some(column) = filled.find(|&column| self.names.get(column).is_none_or(String::is_empty)) {
             let cause = format!("the row has a value in column {}, which has no name", column + 1);
             return Err(Error::data(cause).with_remedy(REMEDY));
+        }
+        if let Some(column) = self.unknown_columns.iter().copied().find(has_value) {
+            self.schemas.parser.drop_unknown_field(&self.names[column])?;
         }
 
         let mut values = Vec::with_capacity(self.columns.len());

@@ -57,12 +57,18 @@ impl Spool {
         self.root.path().join(name)
     }
 
-    /// Renames a new file into the input folder, and returns it open.
-    fn deliver(&self, name: &str, content: impl AsRef<[u8]>) -> File {
-        let mut file = File::create(self.path("upload")).unwrap();
-        file.write_all(content.as_ref()).unwrap();
+    /// Renames a new file into the input folder.
+    fn deliver(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.path("upload"), content).unwrap();
         fs::rename(self.path("upload"), self.path("input").join(name)).unwrap();
-        file
+    }
+
+    /// Delivers a file, and returns a function that appends to it as a writer on another machine would.
+    fn deliver_remotely(&self, name: &str, content: &str) -> impl Fn(&str) + use<> {
+        self.deliver(name, content);
+        let link = self.path("link");
+        fs::hard_link(self.path("input").join(name), &link).unwrap();
+        move |more| File::options().append(true).open(&link).unwrap().write_all(more.as_bytes()).unwrap()
     }
 
     fn count(&self, folder: &str) -> usize {
@@ -173,20 +179,20 @@ fn an_interrupted_cleanup_ends_before_the_next_file_of_that_name() {
 #[test]
 fn a_writer_may_append_at_any_step() {
     let mut spool = Spool::new(Format::Lines, &[("cleanup.policy", "DELETE"), ("batch.size", "1")]);
-    let mut file = spool.deliver("a", "1\n2");
+    let append = spool.deliver_remotely("a", "1\n2");
     let age = std::mem::take(&mut spool.age);
     assert_eq!(spool.drain().unwrap(), "", "the file is too young");
 
     spool.age = age;
     spool.commit().unwrap();
-    file.write_all(b"2").unwrap();
+    append("2");
     while spool.commit().unwrap() {}
-    file.write_all(b"\n3\n").unwrap();
+    append("\n3\n");
     spool.confirm();
     assert_eq!(spool.drain().unwrap(), "1 22 3");
     assert_eq!(spool.count("input"), 0);
 
-    file.write_all(b"4\n").unwrap();
+    append("4\n");
     assert_eq!(spool.drain().unwrap(), "1 22 3 4");
     assert_eq!(spool.warnings.active().len(), 1);
 }
@@ -195,11 +201,11 @@ fn a_writer_may_append_at_any_step() {
 #[test]
 fn a_deleted_file_with_a_malformed_late_write_is_restored() {
     let mut spool = Spool::new(Format::Lines, &[("cleanup.policy", "DELETE")]);
-    let mut file = spool.deliver("a", "1\n2");
+    let append = spool.deliver_remotely("a", "1\n2");
     spool.drain().unwrap();
     assert_eq!(spool.count("input"), 0);
 
-    file.write_all(b"2\n3\n").unwrap();
+    append("2\n3\n");
     assert_eq!(spool.drain().unwrap(), "1 2");
     assert_eq!(fs::read_to_string(spool.path("error/a")).unwrap(), "1\n22\n3\n");
 }
@@ -207,10 +213,10 @@ fn a_deleted_file_with_a_malformed_late_write_is_restored() {
 #[test]
 fn a_deleted_file_with_a_skipped_late_write_is_restored() {
     let mut spool = Spool::new(Format::Csv, &[("cleanup.policy", "DELETE"), ("errors.tolerance", "all")]);
-    let mut file = spool.deliver("a", "n\n1\n");
+    let append = spool.deliver_remotely("a", "n\n1\n");
     spool.drain().unwrap();
 
-    file.write_all(b"2,x\n3\n").unwrap();
+    append("2,x\n3\n");
     assert_eq!(spool.drain().unwrap(), "{n:1} {n:3}");
     assert_eq!(spool.count("error"), 1);
 }
@@ -287,12 +293,60 @@ fn the_error_for_a_truncated_value_counts_the_lines_that_it_takes() {
 }
 
 #[test]
-fn a_file_that_may_lack_its_header_raises_a_warning() {
+fn a_file_without_its_header_fails_also_after_a_restart() {
     let mut spool = Spool::new(Format::Csv, &[]);
-    for (content, warnings) in [("n\n1\n", 0), ("n\n2\n", 0), ("3\n", 1)] {
-        spool.deliver("a", content);
+    for (name, content) in [("a", "x,y\n1,2\n"), ("b", "id,name\n3,c\n"), ("b", "2030,name\n4,d\n")] {
+        spool.deliver(name, content);
         spool.drain().unwrap();
-        assert_eq!(spool.warnings.active().len(), warnings);
+    }
+
+    for (name, content) in [("b", "e,f\n"), ("c", "5,e\n")] {
+        spool.deliver(name, content);
+        for _ in 0..2 {
+            assert!(spool.drain().unwrap_err().cause.contains("not like a header"));
+        }
+        fs::remove_file(spool.path("input").join(name)).unwrap();
+    }
+    assert_eq!(spool.drain().unwrap(), "{x:1,y:2} {id:3,name:c} {2030:4,name:d}");
+}
+
+#[test]
+fn a_value_that_the_schema_lacks_is_dropped_only_by_request() {
+    let inner = json!({"type": "STRUCT", "isOptional": true, "fieldSchemas": {"n": {"type": "INT32"}}});
+    let flat = json!({"type": "STRUCT", "fieldSchemas": {"n": {"type": "INT32"}}}).to_string();
+    let nested = json!({"type": "STRUCT", "fieldSchemas": {"in": inner}}).to_string();
+    for (format, schema, content, first, second) in [
+        (Format::Csv, &flat, "n,more\n1,\n2,x\n", "{n:1}", "{n:2}"),
+        (Format::Json, &flat, r#"{"n":1,"more":null}{"n":2,"more":0}"#, "{n:1}", "{n:2}"),
+        (Format::Json, &nested, r#"{"in":{"n":1}}{"in":{"n":2,"more":0}}"#, "{in:{n:1}}", "{in:{n:2}}"),
+    ] {
+        let mut spool = Spool::new(format, &[("value.schema", schema)]);
+        spool.deliver("a", content);
+        assert!(spool.drain().unwrap_err().cause.ends_with("value.schema lacks the field more"));
+        assert_eq!(spool.values, [first]);
+
+        spool.properties.insert("drop.unknown.fields".to_owned(), "true".to_owned());
+        assert_eq!(spool.drain().unwrap(), format!("{first} {second}"));
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_waits_until_its_writer_has_closed_it() {
+    for policy in ["DELETE", "NONE"] {
+        let mut spool = Spool::new(Format::Lines, &[("cleanup.policy", policy)]);
+        let mut file = File::create(spool.path("input/a")).unwrap();
+        file.write_all(b"1\n2").unwrap();
+        assert_eq!(spool.drain().unwrap(), "");
+        assert_eq!(spool.warnings.active().len(), 1);
+
+        file.write_all(b"2\n").unwrap();
+        assert_eq!(spool.drain().unwrap(), if policy == "NONE" { "1 22" } else { "" });
+
+        file.write_all(b"3").unwrap();
+        drop(file);
+        assert_eq!(spool.drain().unwrap(), "1 22 3");
+        assert_eq!(spool.warnings.active(), []);
     }
 }
 

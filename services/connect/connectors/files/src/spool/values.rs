@@ -2,19 +2,21 @@
 
 use highwater_calendar::{DAY_MS, iso};
 use highwater_calendar_zoned::time_zone;
-use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
+use highwater_connect_api::model::{Field, Kind, Schema, Struct, Type, Value};
 use highwater_connect_api::{Config, Error, Problem, Result};
+use highwater_connect_converters::DROP_UNKNOWN_FIELDS;
 use highwater_connect_converters::dates::StrictPattern;
 use highwater_formats::json::{Json, describe_kind, parse_scalar};
 
 const FORMATS_KEY: &str = "parser.timestamp.date.formats";
 const ZONE_KEY: &str = "parser.timestamp.timezone";
 
-/// The `parser.*` keys.
+/// The `parser.*` keys, and `drop.unknown.fields`.
 pub(super) struct Parser {
     patterns: Vec<StrictPattern>,
     reads_iso: bool,
     is_utc: bool,
+    drops_unknown_fields: bool,
 }
 
 impl Parser {
@@ -26,7 +28,12 @@ impl Parser {
         for pattern in config.list(FORMATS_KEY) {
             patterns.push(StrictPattern::new(pattern, zone).map_err(|error| Problem::new(FORMATS_KEY, error))?);
         }
-        Ok(Self { patterns, reads_iso: !config.is_set(FORMATS_KEY), is_utc: zone == "UTC" })
+        Ok(Self {
+            patterns,
+            reads_iso: !config.is_set(FORMATS_KEY),
+            is_utc: zone == "UTC",
+            drops_unknown_fields: config.boolean(DROP_UNKNOWN_FIELDS.name),
+        })
     }
 
     /// The value of a cell. An empty one is null, unless it is a string.
@@ -54,7 +61,7 @@ impl Parser {
     pub fn json(&self, schema: &Schema, ty: &Type, json: &Json) -> Result<Value> {
         match (&ty.kind, json) {
             (_, Json::Null) => self.text(ty, None),
-            (Kind::Struct(id), Json::Object(_)) => self.members(schema, schema[*id].fields(), json).map(Value::Struct),
+            (Kind::Struct(id), Json::Object(_)) => self.members(schema, &schema[*id], json).map(Value::Struct),
             (Kind::Array(item_type), Json::Array(items)) => {
                 items.iter().map(|item| self.json(schema, item_type, item)).collect::<Result<_>>().map(Value::Array)
             }
@@ -71,12 +78,27 @@ impl Parser {
     }
 
     /// The value of each field in a JSON object.
-    pub fn members(&self, schema: &Schema, fields: &[Field], object: &Json) -> Result<Vec<Value>> {
+    pub fn members(&self, schema: &Schema, definition: &Struct, object: &Json) -> Result<Vec<Value>> {
+        for (name, json) in object.as_object().into_iter().flat_map(|object| object.iter()) {
+            if definition.position(name).is_none() && *json != Json::Null {
+                self.drop_unknown_field(name)?;
+            }
+        }
+
         let member = |field: &Field| {
             let json = object.get(&field.name).unwrap_or(&Json::Null);
             self.json(schema, &field.ty, json).map_err(|error| error.about(format_args!("field {}", field.name)))
         };
-        fields.iter().map(member).collect()
+        definition.fields().iter().map(member).collect()
+    }
+
+    /// Fails unless the value of a column or member that the schema lacks may be left out.
+    pub fn drop_unknown_field(&self, name: &str) -> Result<()> {
+        if self.drops_unknown_fields {
+            return Ok(());
+        }
+        Err(Error::data(format_args!("value.schema lacks the field {name:.100}"))
+            .with_remedy("Add it there, or leave it out with drop.unknown.fields=true."))
     }
 
     fn temporal(&self, kind: &Kind, text: &str) -> Option<Value> {
