@@ -89,8 +89,28 @@ def no_listener_is_open_on_a_secured_cluster():
     assert done.returncode == 2 and "the cluster is secured" in done.stderr, done
 
 
+def a_standalone_worker_runs_its_files_without_a_configuration_topic():
+    password = as_root("user", "create", "carol")
+    for resource in (["--topic", "solo-offset"], ["--topic", "solo"], ["--transactional-id", "*"]):
+        as_root("acl", "create", "--principal", "carol", "--operation", "all", *resource)
+    login = CLIENT["sasl.jaas.config"].replace(ALICE[1], password).replace("alice", "carol")
+
+    class StandaloneWorker(Worker):
+        def command(self):
+            return [*super().command(), "solo.properties"]
+
+    worker = StandaloneWorker(BOOTSTRAP, CLIENT | {"sasl.jaas.config": login, "group.id": None}, "solo")
+    (worker.dir / "solo.properties").write_text("connector.class=FileStreamSource\nfile=in.txt\ntopic=solo\n")
+    (worker.dir / "in.txt").write_text("alone\n")
+    with worker:
+        assert "changes over REST are rejected" in worker.log()
+        wait_for("topic", lambda: "solo" in as_root("topic", "list").split())
+        wait_for("line", lambda: "alone" in as_root("consume", "solo", "--from", "earliest", "--exit-at-end"))
+
+
 def main():
     no_listener_is_open_on_a_secured_cluster()
+    a_standalone_worker_runs_its_files_without_a_configuration_topic()
     bob = ("bob", as_root("user", "create", "bob"))
     with HttpsWorker() as worker:
         callers_need_credentials(worker)
