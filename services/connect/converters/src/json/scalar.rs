@@ -1,7 +1,7 @@
 //! The value of one token.
 //!
-//! A token of another JSON type than the schema's is converted if nothing is lost, and is an error otherwise. Java reads
-//! false, 0 or null for it, and keeps the low bits of an integer that is too large.
+//! A token of another JSON type than the schema's is converted if nothing is lost, and is an error otherwise. Java
+//! reads false, 0 or null for it, and keeps the low bits of an integer that is too large.
 
 use std::str::FromStr;
 

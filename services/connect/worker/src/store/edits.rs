@@ -1,7 +1,7 @@
 //! The changes that a standalone worker has received over REST, so that they outlast it.
 //!
 //! An *edit* is how a connector differs from its file, or all of it if it has none. Each is one record in the
-//! configuration topic. Only the first edit creates that topic, and a file's secrets reach it only with a change of keys.
+//! configuration topic. Only the first edit creates that topic, and a file's secrets reach it only with new keys.
 //!
 //! Invariants:
 //! * An edit is stored before the worker's copy has it.
