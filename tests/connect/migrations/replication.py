@@ -143,9 +143,11 @@ class Run:
         return bool(self.replica.execute(f"SELECT 1 FROM {self.name}.accounts WHERE n = -1").fetchall())
 
     def warnings(self, connector: str) -> list[dict]:
+        """Those that concern the replica, and not other readers of its topics."""
         status = self.worker.status(connector)
         jobs = [status.get("connector", {}), *status.get("tasks", [])]
-        return [warning for job in jobs for warning in job.get("warnings", [])]
+        active = [warning for job in jobs for warning in job.get("warnings", [])]
+        return [warning for warning in active if not warning["subject"].startswith("other readers")]
 
     def offsets(self) -> list[dict]:
         return [entry["offset"] for entry in self.worker.call("GET", f"/connectors/{self.name}/offsets")["offsets"]]

@@ -130,7 +130,8 @@ class Capture:
             rows = sorted(self.sql(f"SELECT {columns} FROM {table}"), key=repr)
             self.wait(f"{rows[:20]} in {table}", lambda table=table, rows=rows: self.copy(table) == rows)
         self.wait("end of the repairs", lambda: "snapshot_needed" not in self.status())
-        assert "lost_input" not in self.status(), self.status()
+        status = self.status()
+        assert status.count("lost_input") == status.count("other readers of"), status
 
     def repairs(self, table: str) -> list[dict]:
         """The events that repairs and incremental snapshots have sent."""

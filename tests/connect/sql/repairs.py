@@ -64,6 +64,7 @@ def a_repair_follows_truncations_and_migrations_by_itself(it: Setting) -> None:
             expect_copies(it, source, query, "goods", copies)
         it.expect(f"SELECT count(*) FROM {kept}", [(1202,)])
         wait_for("no warning", lambda: not any(warnings(it, name) for name in ["goods-in", *sinks]))
+        expect_warning(it, "goods-in", "other readers of public.goods")
 
         # A replay brings the old rows back, and meets the same repair again.
         stop(it, "goods")
@@ -124,6 +125,7 @@ def a_repair_after_a_lost_slot_reaches_each_sink(it: Setting) -> None:
         source.sql("SELECT pg_drop_replication_slot('debezium'); DELETE FROM stock WHERE id > 20")
         command(it, "resume", "stock-in")
         expect_copies(it, source, query, "stock", list(sinks))
+        expect_warning(it, "stock-in", "other readers of public.stock")
 
         # A sink that does not apply the truncations of a replacement applies its repair.
         for name in sinks:
@@ -133,6 +135,7 @@ def a_repair_after_a_lost_slot_reaches_each_sink(it: Setting) -> None:
         expect_warning(it, "stock-in", "has sent a truncation to several partitions")
         command(it, "acknowledge", "stock-in", "--subject", "other consumers of public.stock")
         wait_for("the end of the warnings", lambda: not any(warnings(it, name) for name in ["stock-in", *sinks]))
+        wait_for("the end of all warnings", lambda: "other readers" not in str(it.worker.status("stock-in")))
 
         # A replay meets the same truncations again.
         stop(it, "stock")

@@ -10,7 +10,9 @@ from sink import UPSERT
 
 
 def warnings(it: Setting, name: str) -> list[str]:
-    return [one["kind"] for task in it.worker.status(name).get("tasks", []) for one in task.get("warnings", [])]
+    """The kinds of those that concern the connectors, and not other readers of their topics."""
+    active = [one for task in it.worker.status(name).get("tasks", []) for one in task.get("warnings", [])]
+    return [one["kind"] for one in active if not one["subject"].startswith("other readers")]
 
 
 def a_recreated_topic_is_read_from_its_start(it: Setting) -> None:

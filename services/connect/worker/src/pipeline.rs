@@ -11,7 +11,7 @@ use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{
     Config, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Permit, Plugin, Predicate,
-    Problem, Properties, Record, Setup, Side, Transform, WarningKind, Warnings, find_plugin, with_prefix,
+    Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
@@ -40,7 +40,6 @@ pub(crate) struct Pipeline {
     value: Instance<dyn Converter>,
     header: Instance<dyn HeaderConverter>,
     retries: Retries,
-    warnings: Warnings,
 }
 
 struct Step {
@@ -86,10 +85,7 @@ impl Pipeline {
         };
 
         match (steps(recipe), key, value, header) {
-            (Ok(steps), Ok(key), Ok(value), Ok(header)) => {
-                let warnings = recipe.context.warnings.clone();
-                Ok(Self { steps, key, value, header, retries, warnings })
-            }
+            (Ok(steps), Ok(key), Ok(value), Ok(header)) => Ok(Self { steps, key, value, header, retries }),
             (steps, key, value, header) => {
                 let problems = [steps.err(), key.err(), value.err(), header.err()];
                 Err(problems.into_iter().flatten().flatten().collect())

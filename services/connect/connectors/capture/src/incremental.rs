@@ -290,6 +290,9 @@ impl<W> Incremental<W> {
             if ended.repair.is_some() || ended.replacement.is_some() {
                 self.note_repaired(&ended.table);
             }
+            if ended.replacement.is_some() {
+                self.context.warnings.resolve(WarningKind::LostInput, &repair::other_readers(&ended.table));
+            }
             if ended.repair.is_some() {
                 self.end_repair(&ended.table, batch.records.len());
             }

@@ -58,6 +58,7 @@ impl Start {
             return Err(lost);
         }
         shared.incremental.note_lost_changes(&lost.cause);
+        shared.incremental.warn_other_readers(".*", &lost.cause);
         Self::afresh(shared, Rows::Repaired).await
     }
 

@@ -83,7 +83,7 @@ impl Policy {
         pattern.is_some_and(|pattern| Pattern::new(pattern).and_then(|own| own.matches(topic)) == Ok(is_negated))
     }
 
-    fn skips(&self, operation: &str) -> bool {
+    pub fn skips(&self, operation: &str) -> bool {
         self.config.list("skipped.operations").iter().any(|skipped| skipped.eq_ignore_ascii_case(operation))
     }
 

@@ -38,6 +38,7 @@ impl<W> Incremental<W> {
     pub fn note_extra_rows(&mut self, table: &str, reason: &str) {
         if matches!(self.policy.usage(table), Usage::Copy | Usage::Scattered) {
             self.note_missing_rows(table, &format!("Copies of {table} may have extra rows, since {reason}."));
+            self.warn_other_readers(table, reason);
         }
     }
 
@@ -70,7 +71,25 @@ impl<W> Incremental<W> {
         self.add_step(table, position, None);
         self.add_step(table, position, Some(self.provenance(table)));
         self.note_repaired(table);
+        if self.policy.skips("t") {
+            self.warn_other_readers(table, "it was truncated");
+        }
         Some(hints::announced_header())
+    }
+
+    /// Warns that readers of only the topic keep extra rows. `tables` is a name or a pattern, and `reason` a clause.
+    pub fn warn_other_readers(&self, tables: &str, reason: &str) {
+        if self.policy.excludes(tables) {
+            return;
+        }
+
+        let message = format!(
+            "Copies of {tables} may have extra rows, since {reason}. A repair removes them from the sinks of Connect, \
+             but not from streaming SQL or other consumers. If there are any, run `{} --replace`. Otherwise \
+             acknowledge this warning.",
+            command(&self.context.connector, tables)
+        );
+        self.context.warnings.raise_lasting(WarningKind::LostInput, &other_readers(tables), message);
     }
 
     /// Ends the lasting warning about a table's emptied or outdated copies.
@@ -184,6 +203,11 @@ impl<W> Incremental<W> {
         let doubt = is_shared.then(|| "several tables share the topic".to_owned());
         Provenance { source: self.policy.source(table), doubt }
     }
+}
+
+/// The subject of the warning about the copies that no notice reaches.
+pub(super) fn other_readers(table: &str) -> String {
+    format!("other readers of {table}")
 }
 
 fn obstacle(table: &str, cause: &str, remedy: &str) -> Error {
