@@ -42,68 +42,68 @@ def expect_copies(it: Setting, source: Postgres, query: str, table: str, copies:
 def a_repair_follows_truncations_and_migrations_by_itself(it: Setting) -> None:
     """The copies kept the truncated rows and the old values, while all connectors ran."""
     with Postgres() as source:
-        source.sql("CREATE TABLE goods (id int, kind text, price int, PRIMARY KEY (id, kind));"
-                   "INSERT INTO goods SELECT n, 'a''b', n FROM generate_series(1, 600) n")
-        it.worker.put("goods-in", source.capture("mall") | PARTITIONED)
-        wait_for("topic", lambda: it.read("mall.public.goods"), interval=1)
+        source.sql("CREATE TABLE wares (id int, kind text, price int, PRIMARY KEY (id, kind));"
+                   "INSERT INTO wares SELECT n, 'a''b', n FROM generate_series(1, 600) n")
+        it.worker.put("wares-in", source.capture("mall") | PARTITIONED)
+        wait_for("topic", lambda: it.read("mall.public.wares"), interval=1)
         routed = {"table.name.format": "${topic}", "transforms": "name", "transforms.name.type": "RegexRouter",
-                  "transforms.name.regex": ".*", "transforms.name.replacement": "goods_routed"}
-        sinks = {"goods": {"tasks.max": 3, "table.name.format": "${source.table}"}, "goods_unwrapped": UNWRAP,
-                 "goods_routed": routed, "goods_kept": {"delete.enabled": False}}
+                  "transforms.name.regex": ".*", "transforms.name.replacement": "wares_routed"}
+        sinks = {"wares": {"tasks.max": 3, "table.name.format": "${source.table}"}, "wares_unwrapped": UNWRAP,
+                 "wares_routed": routed, "wares_kept": {"delete.enabled": False}}
         for name, keys in sinks.items():
-            it.sink(name, UPSERT | {"topics": "mall.public.goods", "table.name.format": name} | keys)
+            it.sink(name, UPSERT | {"topics": "mall.public.wares", "table.name.format": name} | keys)
         *copies, kept = sinks
 
         query = "SELECT id, kind, price FROM {} ORDER BY id"
-        expect_copies(it, source, query, "goods", copies)
-        for change in ("ALTER TABLE goods ALTER price TYPE bigint USING price * 100",
-                       "ALTER TABLE goods ALTER id TYPE int USING id + 1000", "TRUNCATE goods",
-                       "INSERT INTO goods VALUES (1, 'x', 1), (2, 'x', 2)",
-                       "TRUNCATE goods; INSERT INTO goods VALUES (2, 'x', 3)"):
+        expect_copies(it, source, query, "wares", copies)
+        for change in ("ALTER TABLE wares ALTER price TYPE bigint USING price * 100",
+                       "ALTER TABLE wares ALTER id TYPE int USING id + 1000", "TRUNCATE wares",
+                       "INSERT INTO wares VALUES (1, 'x', 1), (2, 'x', 2)",
+                       "TRUNCATE wares; INSERT INTO wares VALUES (2, 'x', 3)"):
             source.sql(change)
-            expect_copies(it, source, query, "goods", copies)
+            expect_copies(it, source, query, "wares", copies)
         it.expect(f"SELECT count(*) FROM {kept}", [(1202,)])
-        wait_for("no warning", lambda: not any(warnings(it, name) for name in ["goods-in", *sinks]))
-        expect_warning(it, "goods-in", "other readers of public.goods")
+        wait_for("no warning", lambda: not any(warnings(it, name) for name in ["wares-in", *sinks]))
+        expect_warning(it, "wares-in", "other readers of public.wares")
 
         # A replay brings the old rows back, and meets the same repair again.
-        stop(it, "goods")
-        it.worker.call("DELETE", "/connectors/goods/offsets")
-        source.sql("INSERT INTO goods VALUES (3, 'x', 3)")
-        command(it, "resume", "goods")
-        expect_copies(it, source, query, "goods", ["goods"])
+        stop(it, "wares")
+        it.worker.call("DELETE", "/connectors/wares/offsets")
+        source.sql("INSERT INTO wares VALUES (3, 'x', 3)")
+        command(it, "resume", "wares")
+        expect_copies(it, source, query, "wares", ["wares"])
 
 
 def a_repair_never_lacks_a_row_despite_writes_and_kills(it: Setting) -> None:
     """The rows below 1000 never change. The topic is compacted, and the source unwraps its rows."""
     with Postgres() as source, ThreadPoolExecutor() as pool:
-        source.sql("CREATE TABLE seats (id int PRIMARY KEY, n int); "
-                   "INSERT INTO seats SELECT generate_series(0, 1999), 0")
+        source.sql("CREATE TABLE chairs (id int PRIMARY KEY, n int); "
+                   "INSERT INTO chairs SELECT generate_series(0, 1999), 0")
         keys = PARTITIONED | UNWRAP | {"topic.creation.default.cleanup.policy": "compact"}
-        it.worker.put("seats-in", source.capture("hall") | keys | {"incremental.snapshot.chunk.size": 200})
-        wait_for("topic", lambda: it.read("hall.public.seats"), interval=1)
-        it.sink("seats", UPSERT | {"topics": "hall.public.seats", "table.name.format": "seats", "tasks.max": 2})
-        it.expect("SELECT count(*) FROM seats", [(2000,)])
+        it.worker.put("chairs-in", source.capture("hall") | keys | {"incremental.snapshot.chunk.size": 200})
+        wait_for("topic", lambda: it.read("hall.public.chairs"), interval=1)
+        it.sink("chairs", UPSERT | {"topics": "hall.public.chairs", "table.name.format": "chairs", "tasks.max": 2})
+        it.expect("SELECT count(*) FROM chairs", [(2000,)])
 
         def repair() -> None:
             for kills in True, False:
-                it.sql("INSERT INTO seats (id) VALUES (-1)")
-                command(it, "snapshot", "seats-in", "public.seats", "--repair")
+                it.sql("INSERT INTO chairs (id) VALUES (-1)")
+                command(it, "snapshot", "chairs-in", "public.chairs", "--repair")
                 if kills:
                     it.worker.kill()
                     it.worker.start()
-                it.expect("SELECT id FROM seats WHERE id < 0", [])
+                it.expect("SELECT id FROM chairs WHERE id < 0", [])
 
         repairs = pool.submit(repair)
         random = Random(1)
         while not repairs.done():
-            source.sql(f"DELETE FROM seats WHERE id = {random.randrange(1000, 3000)};"
-                       f"INSERT INTO seats VALUES ({random.randrange(1000, 3000)}, 0) "
-                       "ON CONFLICT (id) DO UPDATE SET n = seats.n + 1")
-            assert it.sql("SELECT count(*) FROM seats WHERE id BETWEEN 0 AND 999") == [(1000,)]
+            source.sql(f"DELETE FROM chairs WHERE id = {random.randrange(1000, 3000)};"
+                       f"INSERT INTO chairs VALUES ({random.randrange(1000, 3000)}, 0) "
+                       "ON CONFLICT (id) DO UPDATE SET n = chairs.n + 1")
+            assert it.sql("SELECT count(*) FROM chairs WHERE id BETWEEN 0 AND 999") == [(1000,)]
             time.sleep(0.02)
         repairs.result()
-        expect_copies(it, source, "SELECT id, n FROM {} ORDER BY id", "seats", ["seats"])
+        expect_copies(it, source, "SELECT id, n FROM {} ORDER BY id", "chairs", ["chairs"])
 
 
 def a_repair_after_a_lost_slot_reaches_each_sink(it: Setting) -> None:
@@ -134,6 +134,7 @@ def a_repair_after_a_lost_slot_reaches_each_sink(it: Setting) -> None:
         expect_copies(it, source, query, "stock", list(sinks))
         expect_warning(it, "stock-in", "has sent a truncation to several partitions")
         command(it, "acknowledge", "stock-in", "--subject", "other consumers of public.stock")
+        command(it, "acknowledge", "stock-in", "--subject", "debezium")
         wait_for("the end of the warnings", lambda: not any(warnings(it, name) for name in ["stock-in", *sinks]))
         wait_for("the end of all warnings", lambda: "other readers" not in str(it.worker.status("stock-in")))
 
@@ -205,18 +206,18 @@ def a_repair_whose_records_are_gone_deletes_nothing(it: Setting) -> None:
 
 def a_repair_that_is_impossible_stops_the_source(it: Setting) -> None:
     with Postgres() as source:
-        source.sql("CREATE TABLE notes (n int); ALTER TABLE notes REPLICA IDENTITY FULL; INSERT INTO notes VALUES (1)")
-        it.worker.put("notes-in", source.capture("pad"))
-        it.sink("notes", {"topics": "pad.public.notes", "table.name.format": "notes", "auto.create": True})
-        it.expect("SELECT n FROM notes", [(1,)])
+        source.sql("CREATE TABLE memos (n int); ALTER TABLE memos REPLICA IDENTITY FULL; INSERT INTO memos VALUES (1)")
+        it.worker.put("memos-in", source.capture("pad"))
+        it.sink("memos", {"topics": "pad.public.memos", "table.name.format": "memos", "auto.create": True})
+        it.expect("SELECT n FROM memos", [(1,)])
 
-        source.sql("ALTER TABLE notes ALTER n TYPE bigint USING n * 100")
-        it.expect_failure("notes-in", "public.notes", "has no key", "repair.exclude.list")
-        source.sql("INSERT INTO notes VALUES (2)")
-        it.worker.put("notes-in", source.capture("pad") | {"repair.exclude.list": "public.notes"})
-        it.expect("SELECT n FROM notes ORDER BY n", [(1,), (2,)])
-        it.worker.wait_for_tasks("notes-in")
-        wait_for("the end of the warning", lambda: not warnings(it, "notes-in"))
+        source.sql("ALTER TABLE memos ALTER n TYPE bigint USING n * 100")
+        it.expect_failure("memos-in", "public.memos", "has no key", "repair.exclude.list")
+        source.sql("INSERT INTO memos VALUES (2)")
+        it.worker.put("memos-in", source.capture("pad") | {"repair.exclude.list": "public.memos"})
+        it.expect("SELECT n FROM memos ORDER BY n", [(1,), (2,)])
+        it.worker.wait_for_tasks("memos-in")
+        wait_for("the end of the warning", lambda: not warnings(it, "memos-in"))
 
 
 def a_removal_stops_a_sink_until_its_key_is_set(it: Setting) -> None:

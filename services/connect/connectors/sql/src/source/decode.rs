@@ -48,8 +48,13 @@ impl Decoder {
     pub fn decode(&self, row: &Row, settings: &Settings) -> Result<Data> {
         let mut values = Vec::with_capacity(self.columns.len());
         for (index, (column, kind)) in self.columns.iter().zip(&self.kinds).enumerate() {
-            let value =
-                row.bytes(index).map_or(Ok(Value::Null), |bytes| field_of(bytes, &column.class, kind, settings));
+            let value = match row.bytes(index) {
+                None => Ok(Value::Null),
+                Some(bytes) if settings.removed_columns.contains(&column.name) => {
+                    Ok(value_of(bytes, &column.class, kind, settings).unwrap_or(Value::Null))
+                }
+                Some(bytes) => field_of(bytes, &column.class, kind, settings),
+            };
             values.push(value.map_err(|error| error.about(format_args!("the column {}", column.name)))?);
         }
         Ok(Data::new(&self.schema, Value::Struct(values)))

@@ -1,5 +1,6 @@
 //! The source's keys, and what they mean together.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_connect_api::{Access, Config, Error, Importance, Key, KeyType, Pattern, Problem};
@@ -140,6 +141,8 @@ pub struct Settings {
     pub granularity: Granularity,
     /// Whether the user has asked for milliseconds.
     pub drops_microseconds: bool,
+    /// The columns whose values reach no record, and so need not be exact.
+    pub removed_columns: BTreeSet<String>,
     pub zone: TimeZone,
 }
 
@@ -213,6 +216,7 @@ impl Settings {
             numeric_mapping: numeric_mapping(config),
             granularity,
             drops_microseconds: granularity == Granularity::Logical && config.is_set("timestamp.granularity"),
+            removed_columns: removed_columns(config),
             zone: keys::time_zone(config)?,
         };
 
@@ -301,6 +305,27 @@ fn numeric_mapping(config: &Config) -> NumericMapping {
         None if config.boolean("numeric.precision.mapping") => NumericMapping::PrecisionOnly,
         _ => NumericMapping::None,
     }
+}
+
+/// The fields that `ReplaceField` removes from every value, and that no other key of a transform mentions.
+fn removed_columns(config: &Config) -> BTreeSet<String> {
+    let properties = config.properties();
+    let items = |key: &str| properties.get(key).into_iter().flat_map(|list| list.split(',')).map(str::trim);
+    let mentions = |field: &str| {
+        properties.iter().filter(|(key, value)| key.starts_with("transforms.") && value.contains(field)).count()
+    };
+
+    let mut removed = BTreeSet::new();
+    for alias in items("transforms") {
+        let own = |key: &str| items(&format!("transforms.{alias}.{key}"));
+        let always_replaces =
+            own("type").any(|class| class.ends_with("ReplaceField$Value")) && own("predicate").all(str::is_empty);
+        if always_replaces {
+            let excluded = own("exclude").chain(own("blacklist"));
+            removed.extend(excluded.filter(|field| mentions(field) == 1).map(str::to_owned));
+        }
+    }
+    removed
 }
 
 fn granularity(name: &str) -> Granularity {
