@@ -88,6 +88,8 @@ pub enum Bug {
     FilteredMovesTime,
     /// Streams: a late record is counted, and gets no dead letter.
     LateDropped,
+    /// Streams: a key in a second partition goes unnoticed.
+    UncheckedKeys,
     /// SQL: a command takes effect although it was planned on an older catalog.
     UnconditionalCommand,
     /// SQL: a statement counts as done when it is sent.
@@ -141,6 +143,7 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::FollowsFastClock, streams::Bug::FollowsFastClock),
     (Bug::FilteredMovesTime, streams::Bug::FilteredMovesTime),
     (Bug::LateDropped, streams::Bug::LateDropped),
+    (Bug::UncheckedKeys, streams::Bug::UncheckedKeys),
 ];
 const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),

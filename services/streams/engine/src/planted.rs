@@ -55,4 +55,6 @@ pub enum Bug {
     FilteredMovesTime,
     /// A late record is counted, and gets no dead letter.
     LateDropped,
+    /// A key in a second partition goes unnoticed.
+    UncheckedKeys,
 }

@@ -30,7 +30,7 @@ use super::Task;
 use super::input::Input;
 use crate::context::{Context, Shared};
 use crate::topology::{TopicId, TopicRole};
-use crate::{Error, ErrorKind, Fault, Remedy, Result};
+use crate::{Bug, Error, ErrorKind, Fault, Remedy, Result};
 
 // The bits of a `Placement`. Each of the first six is an *explanation* of all its keys: one partitioner, or a mix of two.
 const MURMUR2: u8 = 1;
@@ -298,6 +298,7 @@ fn groups_of(shared: Shared<'_>, topic: TopicId) -> impl Iterator<Item = usize> 
 
 fn is_checked(Shared { graph, layout, settings, .. }: Shared<'_>, topic: TopicId) -> bool {
     settings.checks_keys
+        && !settings.has(Bug::UncheckedKeys)
         && !graph.trusts_placement
         && graph.topics[topic].role == TopicRole::External
         && layout.partitions[topic] > 1
