@@ -15,7 +15,7 @@ impl Parser<'_> {
 
         // Since 8.0.16, MySQL does not name the constraint after its index.
         let server = self.session.server;
-        let takes_index_name = constraint.is_empty() && (server.is_mariadb || server.version < 8_00_16);
+        let takes_index_name = constraint.is_empty() && (server.is_mariadb || server.version < 80_016);
         let name = if takes_index_name { index } else { constraint };
         Ok(Action::AddForeignKey { key: ForeignKey { name, ..self.reference(columns)? }, if_absent })
     }
