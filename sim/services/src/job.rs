@@ -14,12 +14,13 @@ mod operator;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_client_machine::Partitioner;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_streams_engine::{Fault, RawRecord};
 use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario, Stop};
 
 use self::batch::{Event, Row};
-use self::misplaced::Misplaced;
+use self::misplaced::{EarlierKeys, Misplaced, Moment};
 use self::oddities::Oddities;
 pub(crate) use self::oddities::is_large;
 pub(crate) use self::operator::Operator;
@@ -194,10 +195,16 @@ impl Job {
 
         let is_checked = service == Service::Streams && self.is_direct() && self.partitions > 1;
         if is_checked && self.replay.is_none() && self.intervention.is_none() && rng.chance(400) {
-            self.misplaced = Some(*rng.pick(&[Misplaced::First, Misplaced::Last]));
+            let moment = *rng.pick(&[Moment::First, Moment::Last]);
+            let earlier_keys = *rng.pick(&[None, Some(EarlierKeys::Usual), Some(EarlierKeys::Custom)]);
+            self.misplaced = Some(Misplaced { moment, earlier_keys });
             self.has_failing_results = false;
         }
         self
+    }
+
+    fn partitioner_of(&self, input: &str) -> Partitioner {
+        if self.crc32_inputs.contains(&input) { Partitioner::Consistent } else { Partitioner::Murmur2 }
     }
 
     /// Draws the input.
@@ -206,7 +213,7 @@ impl Job {
         let (_, others) = live.split_last_mut().expect("there is a closing burst");
         self.oddities.add_to(others, rng);
         if let Some(misplaced) = self.misplaced {
-            misplaced.add_to(&mut live, self.partitions);
+            misplaced.add_to(&mut live, self.partitions, self.partitioner_of(self.inputs()[0]));
         }
 
         // Amid faults an application seldom gets far enough ahead of a paused producer.

@@ -262,6 +262,11 @@ impl Plan {
         if self.root.steps().into_iter().any(lacks_grace) { self.layout.disorder_ms } else { 0 }
     }
 
+    /// Whether one of its sources is a table on Debezium's topic.
+    pub(crate) fn reads_change_events(&self) -> bool {
+        self.root.sources().iter().any(|source| source.value.encoding.is_debezium())
+    }
+
     /// Its default for `partition.idle.ms`, if that differs. Results that wait anyway can wait for a paused producer.
     pub fn partition_idle_ms(&self) -> Option<u32> {
         let disorder_ms = self.layout.disorder_ms;

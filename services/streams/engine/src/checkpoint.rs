@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::log::{LoggedCommit, topic_records};
+pub(crate) use self::log::{LoggedCommit, LoggedKeys, topic_records};
 pub(crate) use self::resume::{GroupOffset, Resumption};
 use crate::context::{Shared, TIME_MAX};
 use crate::error::fail;
@@ -154,7 +154,7 @@ impl Checkpoint {
         serde_json::from_str(metadata).ok()
     }
 
-    /// The metadata of an offset. What does not fit is left to the checkpoint log, beginning with listed keys.
+    /// The metadata of an offset. What does not fit is left to the checkpoint log.
     pub fn print(&self) -> String {
         let whole = self.to_json();
         if whole.len() <= METADATA_BYTES_MAX {
@@ -162,14 +162,6 @@ impl Checkpoint {
         }
 
         let mut brief = self.clone();
-        for placement in brief.placements.values_mut() {
-            placement.keys.clear();
-        }
-        let printed = brief.to_json();
-        if printed.len() <= METADATA_BYTES_MAX {
-            return printed;
-        }
-
         brief.topics.clear();
         brief.written_types.clear();
         for mark in brief.stores.values_mut() {
@@ -204,7 +196,7 @@ impl Checkpoint {
         }
 
         for (name, placement) in &other.placements {
-            self.placements.entry(name.clone()).or_insert_with(|| placement.clone());
+            self.placements.entry(name.clone()).or_insert(*placement);
         }
 
         for (name, mark) in &other.stores {

@@ -125,7 +125,7 @@ impl Task {
             if let Some(placement) = &mut input.placement
                 && let Some(committed) = checkpoint.placements.get(&input.partition.topic)
             {
-                placement.clone_from(committed);
+                *placement = *committed;
             }
             if let Some(time) = checkpoint.ahead.get(&input.partition.topic) {
                 input.outliers.note_ahead(*time, now);
@@ -402,13 +402,13 @@ impl Task {
         if !record.headers.is_empty() {
             cx.headers = record.headers.clone();
         }
-        let mut placement = None;
+        let mut new_key = None;
         let outcome = cx.attempt(record, |cx| {
             if is_late_update {
                 cx.drop_as_late(source, time)?;
             }
             (cx.shared.graph.source(source).forward)(cx, source, decoded)?;
-            placement = input.check_key(record.key.as_deref(), cx)?;
+            new_key = input.check_key(record.key.as_deref(), cx)?;
             Ok(())
         });
         if let Err(error) = outcome {
@@ -428,8 +428,8 @@ impl Task {
         input.time = input.time.max(reached);
         self.has_backlog = cx.has_backlog;
 
-        if let Some(placement) = placement {
-            self.keep_placement(index, placement, &mut cx);
+        if let Some(new_key) = new_key {
+            self.keep_key(index, &new_key, &mut cx);
         }
         if time > time_max && !is_filtered {
             self.note_ahead(time, &mut cx);

@@ -96,11 +96,8 @@ impl Generator<'_> {
 
     fn placed(&self, topic: &str, key: String, value: Option<String>, timestamp: i64) -> InputRecord {
         let partitions = self.job.partitions as usize;
-        let partition = if self.job.crc32_inputs.iter().copied().any(|input| input == topic) {
-            crc32fast::hash(key.as_bytes()) as usize % partitions
-        } else {
-            partition_of_key(key.as_bytes(), partitions)
-        };
+        let partitioner = self.job.partitioner_of(topic);
+        let partition = partitioner.partition(Some(key.as_bytes()), partitions).expect("it places every key");
         InputRecord {
             topic: topic.to_owned(),
             partition: partition as i32,

@@ -3,17 +3,37 @@
 
 use std::time::Duration;
 
+use highwater_client_machine::Partitioner;
 use highwater_streams_engine::RawRecord;
-use highwater_streams_sim::internal::Burst;
+use highwater_streams_sim::internal::{Burst, InputRecord};
 
 /// The number of the misplaced record. No other record has it, and no sum of others.
 const NUMBER: &str = "999983";
 /// A time before all other records.
 const EARLY_MS: i64 = 900;
 
+/// For each partition. They are enough to prove a partitioner.
+const EARLIER_KEYS: usize = 20;
+const DEFAULT_PARTITIONERS: [Partitioner; 3] = [Partitioner::Murmur2, Partitioner::Consistent, Partitioner::Fnv1a];
+
+/// A key in a second partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Misplaced {
+    pub moment: Moment,
+    pub earlier_keys: Option<EarlierKeys>,
+}
+
+/// The partitioner of many other keys, which come before all records.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum EarlierKeys {
+    Usual,
+    /// One that differs from the default of every client.
+    Custom,
+}
+
 /// When a key is sent to a second partition.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Misplaced {
+pub(super) enum Moment {
     /// Together with its first record, so that two instances commit it at the same moment.
     First,
     /// After all other records.
@@ -22,7 +42,7 @@ pub(super) enum Misplaced {
 
 impl Misplaced {
     /// Also repairs the unreadable values, since the job runs without a handler and must stop at this record.
-    pub fn add_to(self, bursts: &mut Vec<Burst>, partitions: i32) {
+    pub fn add_to(self, bursts: &mut Vec<Burst>, partitions: i32, usual: Partitioner) {
         for input in bursts.iter_mut().flat_map(|burst| &mut burst.records) {
             if input.record.value.as_ref().is_some_and(|value| value.ends_with(b"unreadable")) {
                 input.record.value = Some("k0,0".into());
@@ -36,14 +56,42 @@ impl Misplaced {
         copy.partition = (copy.partition + 1) % partitions;
         copy.record.value = Some(format!("k0,{NUMBER}").into());
 
-        match self {
-            Self::First => {
+        let earlier = self.earlier_keys.map(|keys| keys.records(&original.topic, partitions, usual));
+        match self.moment {
+            Moment::First => {
                 original.record.timestamp = EARLY_MS;
                 copy.record.timestamp = EARLY_MS;
                 bursts.insert(0, Burst { pause: Duration::ZERO, records: vec![original, copy] });
             }
-            Self::Last => closing.records.push(copy),
+            Moment::Last => closing.records.push(copy),
         }
+
+        if let Some(records) = earlier {
+            bursts.insert(0, Burst { pause: Duration::ZERO, records });
+        }
+    }
+}
+
+impl EarlierKeys {
+    fn records(self, topic: &str, partitions: i32, usual: Partitioner) -> Vec<InputRecord> {
+        let mut records = Vec::new();
+        for partition in 0..partitions {
+            let places_here = |partitioner: &Partitioner, key: &str| {
+                partitioner.partition(Some(key.as_bytes()), partitions as usize) == Some(partition as usize)
+            };
+            let belongs_here = |key: &String| match self {
+                Self::Usual => places_here(&usual, key),
+                Self::Custom => !DEFAULT_PARTITIONERS.iter().any(|partitioner| places_here(partitioner, key)),
+            };
+
+            let keys = (0..).map(|number| format!("e{partition}-{number}")).filter(belongs_here);
+            for key in keys.take(EARLIER_KEYS) {
+                let key = Some(key.into());
+                let record = RawRecord { timestamp: EARLY_MS, key, value: Some("k0,0".into()), ..RawRecord::default() };
+                records.push(InputRecord { topic: topic.to_owned(), partition, record });
+            }
+        }
+        records
     }
 }
 

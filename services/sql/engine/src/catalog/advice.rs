@@ -74,21 +74,24 @@ impl PersistentQuery {
             Remedy::RevertTopology => {
                 "in the queries file, restore its statement, or give the new one another name and topic".to_owned()
             }
+            Remedy::TrustKeys => format!(
+                "if each key stays in one partition, run SET '{REPARTITION_PROPERTY}' = 'false'; and the query's \
+                 statement with CREATE OR REPLACE. Otherwise set that to 'true', and then, {}",
+                self.how_to_start_over()
+            ),
             _ if fault == Fault::KeysMisplaced => {
                 format!("run SET '{REPARTITION_PROPERTY}' = 'true'; and then, {}", self.how_to_start_over())
             }
             // The new query finds no large value of a key that has moved.
-            _ if fault == Fault::PartitionsChanged && self.reads_change_events() => format!(
-                "send the table's rows again with `highwater connect snapshot`, and let the new query skip the earlier \
+            _ if fault == Fault::PartitionsChanged && self.plan().is_ok_and(|plan| plan.reads_change_events()) => {
+                format!(
+                    "send the table's rows again with `highwater connect snapshot`, and let the new query skip the earlier \
                  updates that lack a large value. Then, {}",
-                self.how_to_start_over()
-            ),
+                    self.how_to_start_over()
+                )
+            }
             _ => self.how_to_start_over(),
         }
-    }
-
-    fn reads_change_events(&self) -> bool {
-        self.plan().is_ok_and(|plan| plan.root.sources().iter().any(|source| source.value.encoding.is_debezium()))
     }
 
     fn while_paused(&self, command: &str) -> String {

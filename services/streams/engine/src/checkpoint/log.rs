@@ -3,8 +3,8 @@
 //! The group's offsets are not the application's alone: tools overwrite them without their metadata, and the brokers
 //! delete them with their topic or after a week. The log shows what has happened to them, and keeps the clocks.
 //!
-//! Its keys are `task/FIRST_INPUT/PARTITION` for a [`LoggedCommit`], and `topic/NAME` for each internal topic.
-//! `highwater streams reset` reads both.
+//! Its keys are `task/FIRST_INPUT/PARTITION` for a [`LoggedCommit`], `topic/NAME` for each internal topic, and
+//! `keys/HASH_OF_THE_VALUE` for [`LoggedKeys`]. `highwater streams reset` reads the first two.
 //!
 //! A sub-topology's *dependents* are the changelogs and repartitions that must be gone before its tasks can start over.
 //! A *short id* is the low 32 bits of a topic id.
@@ -15,6 +15,7 @@ use std::sync::Arc;
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::OutgoingRecord;
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Checkpoint, Committed};
 use crate::context::Shared;
@@ -30,6 +31,16 @@ pub(crate) struct LoggedCommit {
     /// The short ids of the topics in [`SubTopology::dependents`].
     pub dependents: BTreeSet<u32>,
     pub checkpoint: Checkpoint,
+}
+
+/// Keys of one partition of an input, from before its partitioner was proven. No later record replaces them.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LoggedKeys {
+    pub topic: String,
+    pub partition: i32,
+    /// As in [`LoggedCommit`].
+    dependents: BTreeSet<u32>,
+    pub hashes: Vec<u64>,
 }
 
 impl LoggedCommit {
@@ -51,12 +62,17 @@ impl LoggedCommit {
                 true;
         }
         let offsets = committed.positions.iter().map(|(topic, offset)| (layout.names[*topic].to_string(), *offset));
-        let dependents = graph.parts[task.part].dependents.iter().map(|topic| layout.short_id(*topic)).collect();
+        let dependents = dependents_of(shared, task);
         let commit = Self { partition: task.partition, offsets: offsets.collect(), dependents, checkpoint };
 
         let first_input = layout.inputs(graph, task).next().expect("every task has an input");
         let key = format!("task/{}/{}", layout.names[first_input], task.partition);
         Some(record(&layout.names[log], key, serde_json::to_vec(&commit).expect("its keys are strings")))
+    }
+
+    /// Whether a record of the log with this key is one.
+    pub fn is_key(key: &[u8]) -> bool {
+        key.starts_with(b"task/")
     }
 
     /// `None` for any other record of the log.
@@ -66,15 +82,45 @@ impl LoggedCommit {
 
     /// Whether its task had dependents, and all of them are gone.
     pub fn is_reset(&self, layout: &Layout) -> bool {
-        let has_survivor = (0..layout.names.len()).any(|topic| self.dependents.contains(&layout.short_id(topic)));
-        !self.dependents.is_empty() && !has_survivor
+        are_gone(&self.dependents, layout)
+    }
+}
+
+impl LoggedKeys {
+    /// The hashes of one record, which then has about 84 kB.
+    pub const HASHES_MAX: usize = 4096;
+
+    pub fn record(shared: Shared<'_>, task: TaskId, topic: TopicId, hashes: &[u64]) -> OutgoingRecord {
+        let names = &shared.layout.names;
+        let log = shared.graph.checkpoint_log.expect("a topology that checks keys has a log");
+        let keys = Self {
+            topic: names[topic].to_string(),
+            partition: task.partition,
+            dependents: dependents_of(shared, task),
+            hashes: hashes.to_vec(),
+        };
+
+        let value = serde_json::to_vec(&keys).expect("it has no map");
+        record(&names[log], format!("keys/{:x}", xxh3_128(&value)), value)
+    }
+
+    /// `None` for any other record of the log.
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        serde_json::from_slice(value).ok()
+    }
+
+    /// See [`LoggedCommit::is_reset`].
+    pub fn is_reset(&self, layout: &Layout) -> bool {
+        are_gone(&self.dependents, layout)
     }
 }
 
 impl Graph {
-    /// Adds the log, unless the topology has no other internal topic, and so may lack the permission to create one.
+    /// Adds the log, unless the topology checks no keys and has no other internal topic. It may then lack the permission
+    /// to create one.
     pub fn plan_checkpoint_log(&mut self) {
-        if self.checkpoint_log.is_none() && self.topics.iter().any(|topic| topic.role != TopicRole::External) {
+        let has_internal_topic = self.topics.iter().any(|topic| topic.role != TopicRole::External);
+        if self.checkpoint_log.is_none() && (has_internal_topic || !self.co_partitioned.is_empty()) {
             self.checkpoint_log = Some(self.topic("task-checkpoints".to_owned(), TopicRole::CheckpointLog));
         }
 
@@ -104,6 +150,15 @@ pub(crate) fn topic_records(graph: &Graph, layout: &Layout) -> Vec<OutgoingRecor
     let Some(log) = graph.checkpoint_log else { return Vec::new() };
     let own = (0..graph.topics.len()).filter(|topic| graph.topics[*topic].role.is_own() && *topic != log);
     own.map(|topic| record(&layout.names[log], format!("topic/{}", layout.names[topic]), b"{}".to_vec())).collect()
+}
+
+fn dependents_of(Shared { graph, layout, .. }: Shared<'_>, task: TaskId) -> BTreeSet<u32> {
+    graph.parts[task.part].dependents.iter().map(|topic| layout.short_id(*topic)).collect()
+}
+
+fn are_gone(dependents: &BTreeSet<u32>, layout: &Layout) -> bool {
+    let has_survivor = (0..layout.names.len()).any(|topic| dependents.contains(&layout.short_id(topic)));
+    !dependents.is_empty() && !has_survivor
 }
 
 fn record(log: &Arc<str>, key: String, value: Vec<u8>) -> OutgoingRecord {

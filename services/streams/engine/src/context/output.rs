@@ -125,6 +125,7 @@ impl Output {
         self.lateness = None;
         self.step_drops.clear();
         self.dropped.clear();
+        self.key_homes.roll_back();
     }
 
     /// Counts the last drop this many more times.

@@ -48,7 +48,7 @@ pub enum Fault {
     ClusterRestored,
     /// The topic of a table in SQL was deleted and created again, and lacks the earlier rows.
     OutputLost,
-    /// Equal keys of the topics that reach a store are in different partitions.
+    /// Equal keys of the topics that reach a store are in different partitions, or are too many to check.
     KeysMisplaced,
 }
 
@@ -93,6 +93,8 @@ pub enum Remedy {
     RestoreOffsets,
     /// Run the previous topology.
     RevertTopology,
+    /// Set `check.keys=false`, if each key stays in one partition.
+    TrustKeys,
     /// Delete the group and all internal topics, with `highwater streams reset`.
     Reset,
 }
@@ -141,6 +143,10 @@ impl Remedy {
                 format!("keep its name, or delete its changelog topic, or run {reset}")
             }
             Self::RevertTopology => format!("it needs a new name, or run {reset}"),
+            Self::TrustKeys => format!(
+                "if each key stays in one partition, set check.keys=false. Otherwise `repartition` the inputs, and run \
+                 {reset}"
+            ),
             Self::Reset if fault == Fault::KeysMisplaced => {
                 format!("`repartition` the inputs, and run {reset}. If equal keys need not meet, set check.keys=false")
             }

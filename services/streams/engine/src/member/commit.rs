@@ -19,7 +19,7 @@ use highwater_wire::ErrorCode;
 use highwater_wire::records::RecordParts;
 
 use super::diagnosis::is_searchable;
-use super::placements::waits_in_vain;
+use super::placements::{log_new_keys, waits_in_vain};
 use super::replica::Role;
 use super::writer::{Phase, Sealed};
 use super::{GLOBALS, Member, Outbox, RETRY_PAUSE, shared_of};
@@ -248,9 +248,9 @@ impl Member {
             let pace = task.seal_progress(shared, &mut replica.state, &mut self.writer.transaction.ledger, now.mono)?;
             let changed = log_changes(shared, task, &mut replica.state, &mut self.output);
 
-            // Without a log there is no store and no repartition, in which the keys of two members could meet.
-            if task.take_new_placements() && shared.graph.checkpoint_log.is_some() {
+            if task.take_new_placements() {
                 self.writer.transaction.has_new_placements = true;
+                log_new_keys(shared, *id, &mut self.output);
             }
 
             let committed = replica.snapshot(shared, pace);

@@ -1,16 +1,16 @@
 //! Compares the placements of a member's keys with those that the other tasks have committed.
 //!
 //! Every transaction writes its tasks' checkpoints to the checkpoint log before it commits, so that partition orders
-//! them. One with a new [`Placement`](crate::task::Placement) commits only when it has read the log up to its own first
-//! record, with `read_committed`. All earlier transactions have then ended, and it knows the placements of those that
-//! have committed.
+//! them. One with a new key or [`Placement`](crate::task::Placement) commits only when it has read the log up to its own
+//! first record, with `read_committed`. All earlier transactions have then ended, and it knows the keys and placements
+//! of those that have committed.
 //!
 //! Invariants:
 //! * Of two transactions with conflicting placements, at most one commits.
 //! * The other one is rolled back. Its tasks then know the committed placements, so the record at fault fails.
 //! * A transaction waits only for earlier ones, so there is no deadlock.
 //!
-//! Placements change only with a task's first keys, so later transactions read nothing.
+//! Once a partitioner is proven, transactions read nothing.
 //!
 //! Deliberately absent: the group's offsets, which a deposed coordinator reports out of date, and the member's
 //! consumer, which is suspended while uncommitted work fills the memory.
@@ -29,10 +29,10 @@ use highwater_wire::{ErrorCode, FetchRequest, Records, Uuid};
 use super::writer::{Transaction, Writer};
 use super::{REVIEW_INTERVAL, Requests, permanent};
 use crate::Result;
-use crate::checkpoint::LoggedCommit;
-use crate::context::Shared;
+use crate::checkpoint::{LoggedCommit, LoggedKeys};
+use crate::context::{Output, Shared};
 use crate::error::fail;
-use crate::layout::Layout;
+use crate::layout::{Layout, TaskId};
 use crate::task::KeyHomes;
 use crate::topology::TopicId;
 
@@ -43,8 +43,10 @@ const FETCH_WAIT_MS: i32 = 20;
 /// What a member has read of the checkpoint log. Each read continues the one before.
 #[derive(Default)]
 pub(super) struct PeerPlacements {
-    /// The last committed value of each key.
+    /// The last commit of each task.
     latest: BTreeMap<Vec<u8>, Bytes>,
+    /// The keys that it has read since the last comparison.
+    keys: Vec<LoggedKeys>,
     /// The next offset to fetch. `None` until the log's start is known.
     position: Option<Offset>,
     request: Option<CommandId>,
@@ -68,8 +70,8 @@ impl PeerPlacements {
         let Some(own) = first_offset_in_log(shared, transaction) else { return Ok(false) };
 
         if self.position.is_some_and(|position| position >= own) {
-            if self.compare(shared, homes).is_err() {
-                *homes = KeyHomes::default();
+            if self.add_keys(shared, homes) || self.compare(shared, homes).is_err() {
+                homes.forget_placements(shared);
                 self.compare(shared, homes)?;
                 return Ok(true);
             }
@@ -147,12 +149,29 @@ impl PeerPlacements {
             Err(error) => fail!(Topic, "cannot read {name}: {error}"),
         };
         for record in decoded.records {
-            // Copies, since a slice would keep its whole response in memory.
-            let value = Bytes::copy_from_slice(&record.value.unwrap_or_default());
-            self.latest.insert(record.key.unwrap_or_default().to_vec(), value);
+            let key = record.key.unwrap_or_default();
+            let value = record.value.unwrap_or_default();
+            if LoggedCommit::is_key(&key) {
+                // Copies, since a slice would keep its whole response in memory.
+                self.latest.insert(key.to_vec(), Bytes::copy_from_slice(&value));
+            } else {
+                self.keys.extend(LoggedKeys::parse(&value));
+            }
         }
         self.position = Some(decoded.next_offset);
         Ok(row.error_code == 0)
+    }
+
+    /// Moves the keys that it has read to `homes`. Returns whether one was in another partition there.
+    fn add_keys(&mut self, shared: Shared<'_>, homes: &mut KeyHomes) -> bool {
+        let layout = shared.layout;
+        let mut has_conflict = false;
+        for keys in std::mem::take(&mut self.keys).into_iter().filter(|keys| !keys.is_reset(layout)) {
+            if let Some(topic) = topic_named(layout, &keys.topic) {
+                has_conflict |= homes.add_logged(shared, (topic, keys.partition), &keys.hashes);
+            }
+        }
+        has_conflict
     }
 
     /// Adds the placements that it has read to `homes`.
@@ -163,12 +182,22 @@ impl PeerPlacements {
         // After a reset by hand, the log still has the keys of state that is gone.
         for commit in commits.filter(|commit| !commit.is_reset(layout)) {
             for (name, placement) in &commit.checkpoint.placements {
-                if let Some(topic) = layout.names.iter().position(|known| **known == **name) {
-                    homes.add(shared, (topic, commit.partition), placement)?;
+                if let Some(topic) = topic_named(layout, name) {
+                    homes.add(shared, (topic, commit.partition), *placement)?;
                 }
             }
         }
         Ok(())
+    }
+}
+
+/// Adds the records for a task's new keys to its transaction.
+pub(super) fn log_new_keys(shared: Shared<'_>, task: TaskId, output: &mut Output) {
+    for topic in shared.layout.inputs(shared.graph, task) {
+        let hashes = output.key_homes.take_unlogged((topic, task.partition));
+        for page in hashes.chunks(LoggedKeys::HASHES_MAX) {
+            output.push(LoggedKeys::record(shared, task, topic, page));
+        }
     }
 }
 
@@ -186,6 +215,10 @@ pub(super) fn waits_in_vain(now: Instant, shared: Shared<'_>, writer: &Writer) -
 
 fn first_offset_in_log(shared: Shared<'_>, transaction: &Transaction) -> Option<Offset> {
     transaction.ledger.first_offset(&shared.layout.partition(log_of(shared), 0))
+}
+
+fn topic_named(layout: &Layout, name: &str) -> Option<TopicId> {
+    layout.names.iter().position(|known| **known == *name)
 }
 
 fn log_of(shared: Shared<'_>) -> TopicId {

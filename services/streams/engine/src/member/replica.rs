@@ -155,8 +155,8 @@ impl Replica {
         checkpoint.deviations.clone_from(&task.deviations);
         checkpoint.holds = task.held_records() > 0;
         for input in &task.inputs {
-            if let Some(placement) = &input.placement {
-                checkpoint.placements.insert(input.partition.topic.clone(), placement.clone());
+            if let Some(placement) = input.placement {
+                checkpoint.placements.insert(input.partition.topic.clone(), placement);
             }
             checkpoint.ahead.extend(input.outliers.highest_ahead().map(|time| (input.partition.topic.clone(), time)));
         }
