@@ -144,7 +144,7 @@ impl Codec {
     }
 
     /// For JSON with Connect's schema: a struct whose only field is the payload.
-    pub fn envelope_schema(&self, bytes: &[u8]) -> Option<Arc<ConnectSchema>> {
+    fn envelope_schema(&self, bytes: &[u8]) -> Option<Arc<ConnectSchema>> {
         if self.encoding == Encoding::Json { self.envelopes.whole_schema(unframed(bytes)) } else { None }
     }
 

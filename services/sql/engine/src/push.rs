@@ -130,6 +130,7 @@ impl<'a> PushQuery<'a> {
     ) -> Result<Self> {
         let handling = session.error_handling()?;
         let plan = &planned.plan;
+        debezium::check_newest_events(plan, platform)?;
         let scattered_tables = scattered_tables(plan, platform)?;
         let mut laid_out = plan.clone();
         laid_out.layout.scattered_tables.clone_from(&scattered_tables);

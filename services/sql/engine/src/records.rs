@@ -14,7 +14,7 @@ use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
 use crate::codec::Codec;
-use crate::codec::debezium::{self, Presence};
+use crate::codec::debezium::{self, ColumnNames, Presence};
 use crate::selection::Selection;
 use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
@@ -40,8 +40,8 @@ pub(crate) struct Reader {
     key_width: usize,
     window: Option<KeyWindow>,
     value: Codec,
-    /// If `value` decodes Debezium's events, the names of the values in use.
-    debezium_columns: Option<Arc<[String]>>,
+    /// If `value` decodes Debezium's events, the table's columns.
+    debezium_columns: Option<Arc<ColumnNames>>,
     fields: Vec<Field>,
     /// Stands for `fields` if all of them are in the value.
     selection: Option<Selection>,
@@ -109,7 +109,6 @@ impl Reader {
         let positions: Option<Vec<_>> = fields.iter().map(in_value).collect();
 
         let is_debezium = source.value.encoding.is_debezium();
-        let value_columns = source.columns_in(&Role::Value);
         let value = if is_debezium {
             Codec::new(&debezium::events_of(source, &used), Part::Value, None, registry)
         } else {
@@ -121,7 +120,7 @@ impl Reader {
             key_width: source.columns_in(&Role::Key).len(),
             window: source.window,
             value: value?,
-            debezium_columns: is_debezium.then(|| used.iter().map(|at| value_columns[*at].0.clone()).collect()),
+            debezium_columns: is_debezium.then(|| Arc::new(ColumnNames::of(source, &used))),
             fields,
             selection: positions.as_deref().and_then(Selection::new),
             is_plain: !is_debezium && time.is_none() && positions.is_some_and(|positions| positions.is_sorted()),
@@ -192,7 +191,7 @@ impl Reader {
         let Some(bytes) = &record.value else { return Ok(None) };
         let values = decode(&self.value, Part::Value, bytes)?;
         let Some(columns) = &self.debezium_columns else { return Ok(Some(values)) };
-        debezium::row_after(values, columns.len(), self.value.has_schema(bytes))
+        debezium::row_after(values, columns.used.len(), self.value.has_schema(bytes))
             .map_err(|cause| RecordError::new(Some(Part::Value), cause))
     }
 
@@ -203,10 +202,9 @@ impl Reader {
         event.is_some_and(|bytes| self.value.decode(bytes).is_ok_and(|event| debezium::is_truncation(&event)))
     }
 
-    /// Which columns one of Debezium's events has, if it says so.
-    pub fn presence(&self, record: &RawRecord) -> Option<Presence> {
-        let envelope = self.value.envelope_schema(record.value.as_ref()?)?;
-        Presence::of(self.debezium_columns.as_ref()?, envelope.fields.first()?)
+    /// Which columns one of Debezium's events with this row has, if it says so.
+    pub fn presence(&self, record: &RawRecord, row: &[Value]) -> Option<Presence> {
+        Presence::of(self.debezium_columns.as_ref()?, &self.value, record.value.as_ref()?, row)
     }
 
     fn has_key(&self) -> bool {

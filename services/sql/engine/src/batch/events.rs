@@ -13,7 +13,7 @@ use highwater_streams_engine::{self as streams, RawRecord};
 use super::conditions::Conditions;
 use super::ranges::RangeReader;
 use super::{ROW_BYTES, identity};
-use crate::codec::debezium::{self, UNAVAILABLE, UNORDERED, is_placeholder};
+use crate::codec::debezium::{self, LastEvents, UNAVAILABLE, UNORDERED, is_placeholder};
 use crate::records::{Decoded, Reader};
 use crate::topics::{filled_partitions, partition_count};
 use crate::{Platform, Reservation, Source};
@@ -27,6 +27,7 @@ pub struct ChangeEvents<'a> {
     truncations: BTreeMap<i32, (i64, bool)>,
     /// The columns that the events of each partition have had.
     columns: BTreeMap<i32, Vec<u8>>,
+    last_events: LastEvents,
     /// By key and partition.
     incomplete: BTreeMap<(Vec<u8>, i32), Incomplete>,
     bytes: usize,
@@ -52,7 +53,7 @@ struct Incomplete {
     key: Vec<Value>,
     row: Vec<Value>,
     is_refilling: bool,
-    /// The error if the event's schema has dropped a column.
+    /// The error if the event has dropped a column.
     dropped_column: Option<streams::Error>,
     /// By the position of a placeholder.
     previous: BTreeMap<usize, Previous>,
@@ -78,6 +79,7 @@ impl<'a> ChangeEvents<'a> {
             reader: Reader::new(source, columns, false, &platform.services().registry)?,
             truncations: BTreeMap::new(),
             columns: BTreeMap::new(),
+            last_events: LastEvents::default(),
             incomplete: BTreeMap::new(),
             bytes: 0,
             reservation: platform.reserve_memory(),
@@ -103,8 +105,7 @@ impl<'a> ChangeEvents<'a> {
         self.bytes -= self.incomplete.remove(&place).map_or(0, |replaced| replaced.bytes());
         let Some(row) = row else { return Ok(false) };
 
-        let columns = self.columns.entry(partition).or_default();
-        let dropped_column = self.reader.presence(record).and_then(|presence| presence.follow(columns).err());
+        let dropped_column = self.follow_columns(partition, record, &row).err();
         if dropped_column.is_none() && !row.iter().any(is_placeholder) {
             return Ok(false);
         }
@@ -115,6 +116,14 @@ impl<'a> ChangeEvents<'a> {
         self.bytes += event.bytes();
         self.incomplete.insert(place, event);
         self.reservation.resize(self.bytes).map(|()| true)
+    }
+
+    /// Fails if an event lacks a column that its partition has had.
+    fn follow_columns(&mut self, partition: i32, record: &RawRecord, row: &[Value]) -> streams::Result<()> {
+        let Some(presence) = self.reader.presence(record, row) else { return Ok(()) };
+        let outcome = presence.follow(self.columns.entry(partition).or_default());
+        self.last_events.insert(partition, record, presence);
+        outcome
     }
 
     /// The offset of the last truncation in each partition that has one. The records before it are no rows.
@@ -141,6 +150,7 @@ impl<'a> ChangeEvents<'a> {
                 fail!("offset {} of {topic}-{partition}: {error}", event.record.offset);
             }
         }
+        self.last_events.check(topic)?;
         self.find_previous_rows()?;
 
         let mut rows = Vec::new();

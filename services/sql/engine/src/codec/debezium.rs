@@ -1,16 +1,17 @@
 //! Debezium's change events as the rows of a table. Only `after` and `op` are read, since the key names the row.
 
+mod presence;
+
 use std::ops::Range;
-use std::sync::Arc;
 
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::Value;
-use highwater_sql_expr::logical::ConnectSchema;
 use highwater_sql_expr::value::{self, Text};
 use highwater_sql_syntax::Type;
 use highwater_sql_syntax::ast::Role;
 use highwater_streams_engine::{self as streams, CapturedChange, RawRecord};
 
+pub(crate) use self::presence::{ColumnNames, LastEvents, Presence, check_newest_events};
 use super::{Result, columns_to_read};
 use crate::Source;
 use crate::source::{Column, Format};
@@ -47,14 +48,6 @@ pub(crate) enum Event {
     Truncation { is_of_replacement: bool },
 }
 
-/// Which of the columns in use an event's own schema has. Only JSON with Connect's schemas says so.
-#[derive(Clone)]
-pub(crate) struct Presence {
-    names: Arc<[String]>,
-    /// For each name, 1 if the schema has it, and else 0.
-    flags: Vec<u8>,
-}
-
 impl Event {
     /// What it does to the rows of its partition, of which its topic has `partitions`. For `earlier_columns`, see
     /// [`Presence::follow`].
@@ -81,28 +74,6 @@ impl Event {
             }
             Self::Update { row, .. } => Ok(CapturedChange::Row(row)),
         }
-    }
-}
-
-impl Presence {
-    /// `event` is the schema of a whole event.
-    pub fn of(names: &Arc<[String]>, event: &ConnectSchema) -> Option<Self> {
-        let fields = &event.field("after")?.fields;
-        let has = |name: &String| u8::from(fields.iter().any(|schema| schema.field.eq_ignore_ascii_case(name)));
-        Some(Self { names: Arc::clone(names), flags: names.iter().map(has).collect() })
-    }
-
-    /// Fails if a column was dropped or renamed. `earlier` has the columns of the partition's earlier events, starts
-    /// empty, and gets those that were added.
-    pub fn follow(&self, earlier: &mut Vec<u8>) -> streams::Result<()> {
-        if let Some(at) = self.flags.iter().zip(earlier.iter()).position(|(has, had)| has < had) {
-            let name = &self.names[at];
-            return Err(streams::Error::record(format_args!(
-                "its schema no longer has the field {name}: declare its new name, or do not read the column"
-            )));
-        }
-        earlier.clone_from(&self.flags);
-        Ok(())
     }
 }
 

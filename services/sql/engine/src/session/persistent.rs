@@ -18,7 +18,7 @@ use super::insert::writable;
 use super::{
     CAPTURED_ROWS_PROPERTY, COALESCE_PROPERTY, COMBINE_PROPERTY, OLD_ROWS_PROPERTY, PROPERTIES, Venue, replace,
 };
-use crate::codec::is_native;
+use crate::codec::{debezium, is_native};
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
 use crate::plan::{ColumnRules, Operation, PLAN_VERSION, Sink};
@@ -147,6 +147,9 @@ impl<'a> QueryDefiner<'a> {
 
         let mut planned = self.context.persistent_planner(Mode::Persistent, old).streaming(query)?;
         self.authorizer.authorize_sources(&planned.plan)?;
+        if !session.is_queries_file() {
+            debezium::check_newest_events(&planned.plan, self.context.platform)?;
+        }
 
         planned.plan.coalesces_updates = session.flag(COALESCE_PROPERTY).unwrap_or(false);
         if old.is_none() {
@@ -157,10 +160,9 @@ impl<'a> QueryDefiner<'a> {
             planned.plan.layout.combines_sums = session.flag(COMBINE_PROPERTY).unwrap_or(false);
             planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
 
-            let has_events = planned.plan.root.sources().iter().any(|source| source.value.encoding.is_debezium());
             let keeps_rows = of_file.is_none_or(|layout| layout.keeps_captured_rows);
             planned.plan.layout.keeps_captured_rows =
-                has_events && session.flag(CAPTURED_ROWS_PROPERTY).unwrap_or(keeps_rows);
+                planned.plan.reads_change_events() && session.flag(CAPTURED_ROWS_PROPERTY).unwrap_or(keeps_rows);
         }
         Ok(planned)
     }

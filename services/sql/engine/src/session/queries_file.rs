@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::OLD_ROWS_PROPERTY;
 use super::context::StatementContext;
 use super::define::Definition;
+use crate::codec::debezium;
 use crate::plan::{Layout, Sink};
 use crate::source::{Column, Format};
 use crate::{Catalog, Change, FileChoices, PersistentQuery, Source, topics};
@@ -47,6 +48,14 @@ pub(super) fn define(context: StatementContext<'_>, plan: Planning<'_>) -> Resul
     }
 
     let definition = with_first_columns(context, choices, plan, definition)?;
+
+    // One that runs stops at the first event with another name, and leaves the file's other queries running.
+    let query = query_of(&definition);
+    let plan = query.plan()?;
+    if plan.reads_change_events() && !choices.has_started(&query.id)? {
+        debezium::check_newest_events(&plan, context.platform)?;
+    }
+
     check_sink(context, choices, &definition)?;
     Ok(definition)
 }

@@ -54,10 +54,20 @@ impl Scanner {
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let read = self.read_row(partition, record)?;
-        if self.is_debezium && read.value.iter().flat_map(|row| &row.0).any(is_placeholder) {
-            return Err(RecordError::new(Some(Part::Value), SerdeError::new(NO_ROWS_KEPT)));
+        if self.is_debezium
+            && let Some(problem) = read.value.as_ref().and_then(|row| self.problem_without_rows(record, row))
+        {
+            return Err(RecordError::new(Some(Part::Value), SerdeError::new(problem)));
         }
         Ok(read)
+    }
+
+    /// Why a query that keeps no rows cannot take one of Debezium's events. To such a query, each event is the newest.
+    fn problem_without_rows(&self, record: &RawRecord, Row(row): &Row) -> Option<String> {
+        if row.iter().any(is_placeholder) {
+            return Some(NO_ROWS_KEPT.to_owned());
+        }
+        self.reader.presence(record, row)?.renamed_column()
     }
 
     /// Decodes one of Debezium's events, for a query that keeps the table's rows.
@@ -67,7 +77,7 @@ impl Scanner {
             return Ok(Record::new(None, truncation, record.timestamp));
         }
         let Record { key, value: row, timestamp } = self.read_row(partition, record)?;
-        let presence = self.reader.presence(record);
+        let presence = row.as_ref().and_then(|Row(row)| self.reader.presence(record, row));
         Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record), presence }, timestamp))
     }
 

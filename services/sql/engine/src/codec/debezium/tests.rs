@@ -192,7 +192,8 @@ fn a_skipped_event_still_supplies_its_large_value_and_its_row_is_still_truncated
 #[test]
 fn a_column_that_a_schema_drops_stops_the_queries_and_one_that_it_adds_does_not() {
     let with_column = |name: &str| {
-        let after = json!({"field": "after", "type": "struct", "fields": [{"field": name, "type": "int32"}]});
+        let fields = ["n", name].map(|field| json!({"field": field, "type": "int32"}));
+        let after = json!({"field": "after", "type": "struct", "fields": fields});
         json!({"schema": {"type": "struct", "fields": [after]}, "payload": {"op": "c", "after": {name: 5}}})
     };
     let mut fixture = with_table(Venue::Interactive, "INT", 2);
@@ -204,8 +205,52 @@ fn a_column_that_a_schema_drops_stops_the_queries_and_one_that_it_adds_does_not(
     assert_eq!(fixture.rows("SELECT v FROM t ORDER BY id;"), ["5", "null"]);
 
     send(&fixture, 0, Some(3), &with_column("amount"), None);
-    assert_all_stop(&mut fixture, "no longer has the field V");
+    assert_all_stop(&mut fixture, "the field V");
     assert_eq!(fixture.rows("SELECT n FROM t;").len(), 3);
+}
+
+/// Regression: without schemas, a renamed column became NULL.
+#[test]
+fn an_event_without_a_schema_may_omit_a_null_but_not_rename_a_column() {
+    let mut fixture = with_table(Venue::Interactive, "INT", 1);
+    send(&fixture, 0, Some(1), &update(0, 5), None);
+    send(&fixture, 0, Some(2), &json!({"op": "c", "after": {"id": 2, "n": 0}}), None);
+    send(&fixture, 0, Some(3), &json!({"op": "c", "after": {"n": 0, "v": null, "other": 1}}), None);
+    assert_eq!(rows(&mut fixture), ["1|0|5", "2|0|null", "3|0|null"]);
+
+    send(&fixture, 0, Some(1), &json!({"op": "u", "after": {"n": 0, "amount": 6}}), None);
+    assert_all_stop(&mut fixture, "the field V");
+}
+
+/// Regression: once compaction had removed the events with the old name, new queries read NULL.
+#[test]
+fn no_query_starts_on_a_column_that_the_newest_event_has_under_another_name() {
+    let mut fixture = Fixture::default();
+    fixture.run("CREATE TABLE t (id INT PRIMARY KEY, n INT, v INT) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=2);");
+    send(&fixture, 1, Some(1), &json!({"op": "u", "after": {"n": 0, "amount": 6}, "ts_ms": 1}), None);
+    send(&fixture, 1, Some(2), &json!({"op": "d", "ts_ms": 2}), None);
+
+    let copy = "CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM t;";
+    for statement in [copy, "SELECT * FROM t;", "SELECT * FROM t EMIT CHANGES;"] {
+        let error = fixture.try_rows(statement).unwrap_err();
+        assert!(error.contains("lacks the field V, and has the undeclared field amount"), "{statement}: {error}");
+    }
+    assert_eq!(fixture.rows("SELECT n FROM t;"), ["0"]);
+
+    // It was added later instead.
+    send(&fixture, 0, Some(3), &json!({"op": "c", "after": {"n": 0, "amount": 6, "v": 7}, "ts_ms": 3}), None);
+    fixture.run(copy);
+    assert_eq!(rows(&mut fixture), ["1|0|null", "3|0|7"]);
+}
+
+#[test]
+fn a_query_that_keeps_no_rows_stops_at_a_renamed_column() {
+    let fixture = with_table(Venue::QueriesFile, "INT", 1);
+    send(&fixture, 0, Some(1), &json!({"op": "u", "after": {"n": 0}}), None);
+    assert!(fixture.sandbox.take_stops().is_empty());
+
+    send(&fixture, 0, Some(1), &json!({"op": "u", "after": {"n": 0, "amount": 6}}), None);
+    assert!(fixture.sandbox.take_stops()[0].contains("lacks the field V"));
 }
 
 /// Regression: such a query failed at every start, also after the snapshot that its error advises.
