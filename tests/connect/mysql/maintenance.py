@@ -56,6 +56,19 @@ def a_backup_table_and_a_reset_reveal_nothing(it: Capture) -> None:
     it.expect_lasting("The offsets were reset")
 
 
+def the_snapshot_after_a_reset_is_a_repair(it: Capture) -> None:
+    """Copies kept the deleted row."""
+    it.fill("items", [1, 2])
+    it.start()
+    it.catch_up()
+    with it.stopped():
+        it.sql("DELETE FROM items WHERE id = 2")
+        it.worker.call("DELETE", f"{it.path}/offsets")
+
+    it.wait("a copy without that row", lambda: [row[0] for row in it.copy("items")] == [1])
+    assert [event["after"]["id"] for event in it.events()] == [1, 2, 1]
+
+
 def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
     it.fill("items", [1])
     it.start({"column.exclude.list": ".*items.n"})
@@ -201,5 +214,5 @@ CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and
           unlogged_ddl_is_noticed, an_early_year_is_kept_and_a_zero_date_is_an_error,
           a_default_is_read_in_the_zone_of_its_session, unknown_ddl_is_repaired_without_a_further_write,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
-          a_lost_binlog_is_repaired, an_unrecognized_copy_has_one_warning,
+          the_snapshot_after_a_reset_is_a_repair, a_lost_binlog_is_repaired, an_unrecognized_copy_has_one_warning,
           a_copy_that_renames_an_excluded_column_has_a_warning]

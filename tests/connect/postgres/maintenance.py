@@ -159,7 +159,7 @@ def a_reset_does_not_publish_a_renamed_column(it: Capture) -> None:
     expect_hidden(it, "public.users")
 
 
-def a_reset_asks_for_a_repair(it: Capture) -> None:
+def the_snapshot_after_a_reset_is_a_repair(it: Capture) -> None:
     """Copies kept the deleted row, under a clean status."""
     it.sql(f"{USERS}, (2, 2, '')")
     it.start()
@@ -169,9 +169,6 @@ def a_reset_asks_for_a_repair(it: Capture) -> None:
     it.worker.call("DELETE", "/connectors/db/offsets")
     it.resume()
     it.expect("users", [("r", 1), ("r", 2), ("r", 1)])
-    assert "snapshot db '.*' --repair" in it.worker.status("db")["connector"]["warnings"][0]["message"]
-
-    command(it, ".*", "--repair")
     it.expect_copy("users")
 
 
@@ -211,5 +208,5 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
           a_schema_that_returns_to_the_publication_is_repaired, a_restore_of_the_whole_database_is_repaired,
           a_prepared_slot_allows_excluding_a_future_column,
-          a_reset_asks_for_a_repair, an_unrecognized_copy_has_one_warning,
+          the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_has_one_warning,
           a_filter_that_backtracks_too_much_publishes_nothing]

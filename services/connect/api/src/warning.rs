@@ -119,6 +119,11 @@ impl Warnings {
         self.state().unstored.insert((kind, bounded(subject).to_owned()), None);
     }
 
+    /// Whether a lasting warning stands, also one of an earlier run.
+    pub fn stands(&self, kind: WarningKind, subject: &str) -> bool {
+        self.state().is_lasting(&(kind, bounded(subject).to_owned()))
+    }
+
     /// Waits until the lasting warnings would survive a crash. The worker does so before it commits offsets. A sink
     /// that stores offsets in its target has to do so itself, before it commits the record that it has warned of.
     pub async fn stored(&self) {

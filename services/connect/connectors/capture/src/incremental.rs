@@ -18,6 +18,7 @@ mod pace;
 mod policy;
 mod repair;
 mod replacement;
+mod reset;
 mod signal;
 mod state;
 #[cfg(test)]
@@ -38,6 +39,7 @@ pub(crate) use self::policy::Policy;
 use self::repair::Failure;
 pub use self::repair::Repair;
 pub use self::replacement::Replacement;
+pub use self::reset::note_reset;
 use self::signal::Signal;
 use self::state::State;
 use self::topic::SignalTopic;
@@ -360,17 +362,6 @@ pub fn check_offset(common: &Common, partition: &SourcePartition, offset: &Objec
         return Ok(highwater_connect_api::repair::owns(partition));
     }
     State::parse(offset).map(|_| true)
-}
-
-/// Warns that the stream's position is being deleted. The next task cannot tell that from a first start.
-pub fn warn_of_reset(context: &Context) {
-    let message = format!(
-        "The offsets were reset, and a new snapshot does not remove the rows that were deleted meanwhile. Unless the \
-         topics and their copies start empty, run `{} --repair` once the connector runs. Then acknowledge this \
-         warning.",
-        command(&context.connector, ".*")
-    );
-    context.warnings.raise_lasting(WarningKind::LostInput, "reset of the offsets", message);
 }
 
 fn command(connector: &str, table: &str) -> String {

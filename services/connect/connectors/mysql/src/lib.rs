@@ -102,7 +102,7 @@ impl Connector for BinlogConnector {
             let own = common.partition();
             if offsets.iter().any(|altered| altered.partition == own && altered.offset.is_none()) {
                 exclusions::check_reset(&settings, &context.access).await?;
-                incremental::warn_of_reset(context);
+                incremental::note_reset(context);
             }
 
             let mut history = History::new(&common.prefix);

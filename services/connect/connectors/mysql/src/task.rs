@@ -56,6 +56,11 @@ impl Capture {
             shared.streamed.retain(|_| false);
         }
 
+        if stored.is_none() && shared.incremental.was_reset() {
+            let tables = shared.history.unread().iter().map(ToString::to_string).collect();
+            shared.incremental.begin_rereading(tables);
+        }
+
         let mut capture = Self {
             heartbeats: Heartbeats::new(&shared.context.config),
             shared,
@@ -93,6 +98,7 @@ impl Capture {
 
         if self.offset.snapshot.is_none() {
             self.shared.streamed.retain(|_| false);
+            self.maybe_end_rereading(&batch).await?;
         }
 
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
@@ -139,6 +145,16 @@ impl Capture {
             self.offset.snapshot = None;
         }
         Ok(false)
+    }
+
+    async fn maybe_end_rereading(&mut self, batch: &Batch) -> Result<()> {
+        if self.shared.incremental.is_rereading() {
+            let mut tables = self.shared.list_tables().await?;
+            tables.retain(|name| self.shared.settings.snapshots(name));
+            let names: Vec<_> = tables.iter().map(ToString::to_string).collect();
+            self.shared.incremental.end_rereading(&names, batch.records.len());
+        }
+        Ok(())
     }
 
     async fn open_slice(&mut self, frontier: &Checkpoint) -> Result<()> {

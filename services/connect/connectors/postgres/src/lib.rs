@@ -87,7 +87,7 @@ impl Connector for PostgresConnector {
             let own = settings.common.partition();
             if offsets.iter().any(|altered| altered.partition == own && altered.offset.is_none()) {
                 exclusions::check_reset(&settings, context).await?;
-                incremental::warn_of_reset(context);
+                incremental::note_reset(context);
             }
 
             for altered in offsets {

@@ -449,6 +449,16 @@ fn selected_columns(table: &Table) -> String {
     columns
 }
 
+/// The qualified names of all tables that a first snapshot reads.
+pub async fn table_names(shared: &mut Shared) -> Result<Vec<String>> {
+    let streams = shared.streams();
+    let Shared { connection, settings, publications, .. } = shared;
+    let scope = if streams { Scope::Published(&publications.names) } else { publications.candidates() };
+
+    let tables = catalog::tables(connection, settings, scope).await?;
+    Ok(tables.iter().map(ToString::to_string).filter(|name| settings.common.snapshot_tables.allows(name)).collect())
+}
+
 /// The tables that the snapshot has yet to complete, in the order in which it reads them.
 async fn unread(shared: &Shared, connection: &mut Connection, progress: &Progress) -> Result<VecDeque<Listed>> {
     let publications = &shared.publications;

@@ -111,6 +111,11 @@ impl Capture {
             shared.streamed.retain(|_| false);
         }
 
+        if stored.is_none() && offset.snapshot.is_some() && shared.incremental.was_reset() {
+            let tables = snapshot::table_names(&mut shared).await?;
+            shared.incremental.begin_rereading(tables);
+        }
+
         let now = Instant::now();
         let mut capture = Self {
             next_survey: now + shared.settings.status_interval,
@@ -224,6 +229,7 @@ impl Capture {
         }
         if self.offset.snapshot.is_none() {
             self.shared.streamed.retain(|_| false);
+            self.maybe_end_rereading(&batch).await?;
         }
         self.maybe_repeat_snapshot();
         offsets.extend(self.shared.streamed.take_offsets());
@@ -245,6 +251,14 @@ impl Capture {
         let is_partial = matches!(self.offset.partial, Some(Partial::Counted { .. }));
         let lag = Lag { records: None, bytes: self.retained_bytes, ms: self.lag_ms() };
         Ok(SourceBatch { records: batch.records, unreadable: batch.unreadable, offsets, has_more, is_partial, lag })
+    }
+
+    async fn maybe_end_rereading(&mut self, batch: &Batch) -> Result<()> {
+        if self.shared.incremental.is_rereading() {
+            let tables = snapshot::table_names(&mut self.shared).await?;
+            self.shared.incremental.end_rereading(&tables, batch.records.len());
+        }
+        Ok(())
     }
 
     /// Measures the slot if the status interval is over or the server awaits a confirmation.

@@ -84,8 +84,8 @@ impl<W> Incremental<W> {
         }
 
         let message = format!(
-            "Copies of {tables} may have extra rows, since {reason}. A repair removes them from the sinks of Connect, \
-             but not from streaming SQL or other consumers. If there are any, run `{} --replace`. Otherwise \
+            "Copies of {tables} may have extra rows, since {reason}. A repair removes them from Highwater's sinks \
+             and SQL, but not from other consumers. If there are any, run `{} --replace`. Otherwise \
              acknowledge this warning.",
             command(&self.context.connector, tables)
         );
@@ -192,13 +192,13 @@ impl<W> Incremental<W> {
         }
     }
 
-    fn add_step(&mut self, table: &str, position: usize, end: Option<Provenance>) {
+    pub(super) fn add_step(&mut self, table: &str, position: usize, end: Option<Provenance>) {
         if self.is_announced(table) {
             self.steps.push(Step { position, topic: self.policy.topic(table).into(), end });
         }
     }
 
-    fn provenance(&self, table: &str) -> Provenance {
+    pub(super) fn provenance(&self, table: &str) -> Provenance {
         let is_shared = collisions::is_shared(&self.policy.topic(table), &self.context.warnings);
         let doubt = is_shared.then(|| "several tables share the topic".to_owned());
         Provenance { source: self.policy.source(table), doubt }

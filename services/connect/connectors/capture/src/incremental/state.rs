@@ -13,7 +13,7 @@ use super::{Repair, Request};
 /// The most bytes of the queue, and of the waiting signals. The whole offset must fit into a record.
 const LIST_BYTES_MAX: usize = 128 << 10;
 /// The most tables that are listed as due for a repair.
-const DUE_MAX: usize = 1024;
+pub(super) const DUE_MAX: usize = 1024;
 const PROBLEMS_MAX: usize = 16;
 const MESSAGE_CHARACTERS_MAX: usize = 512;
 /// The subject of the problem with the last signal. Other subjects are qualified names.
@@ -31,6 +31,9 @@ pub struct State {
     /// If present, all tables whose names sort after it are due too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_after: Option<String>,
+    /// The tables whose repair is the first snapshot after a reset.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub rereading: BTreeSet<String>,
     pub is_paused: bool,
     pub topic: Positions,
     /// The messages of warnings, by subject.
