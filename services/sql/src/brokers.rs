@@ -197,6 +197,10 @@ impl Platform for Brokers {
         topics::describe(only.map_or(self, |topic| self.describer_of(topic)), only)
     }
 
+    fn topic_id(&self, topic: &str) -> Result<u128> {
+        topics::id(self, topic)
+    }
+
     fn validate_topic(&self, topic: &NewTopic) -> Result<()> {
         topics::validate(self, topic)
     }
@@ -271,9 +275,5 @@ impl ServerPlatform for Brokers {
 
     fn longer_retention_ms(&self, topic: &str) -> Option<i64> {
         topics::longer_retention_ms(self, topic)
-    }
-
-    fn topic_id(&self, topic: &str) -> Result<u128> {
-        topics::id(self, topic)
     }
 }

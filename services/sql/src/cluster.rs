@@ -6,6 +6,7 @@
 mod command_topic;
 mod guard;
 mod lookup;
+mod repairs;
 mod worker;
 
 use std::collections::{BTreeMap, BTreeSet};

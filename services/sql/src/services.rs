@@ -24,7 +24,7 @@ struct System;
 struct Remote(highwater_registry_serdes::Registry);
 
 pub(crate) fn of(registry: highwater_registry_serdes::Registry) -> Services {
-    Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)) }
+    Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)), repairs: Arc::default() }
 }
 
 /// The registry's URLs, credentials and TLS settings, as its client names them.

@@ -262,7 +262,11 @@ impl Workload for Servers {
             process: index.to_string(),
             endpoint,
             fixed: self.fixed.clone(),
-            services: Services { environment: Arc::new(SlowEnvironment(self.job.cost)), registry },
+            services: Services {
+                environment: Arc::new(SlowEnvironment(self.job.cost)),
+                registry,
+                repairs: Arc::default(),
+            },
             folders: Box::new(ServerFolders(disk)),
             slice: Some(settings.slice),
             bug: self.bug,

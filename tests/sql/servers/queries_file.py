@@ -77,8 +77,11 @@ def an_edited_table_needs_another_topic_after_a_reset(broker: Broker) -> None:
         server.wait_for_rows("SELECT k FROM large ORDER BY k;", [["a"], ["b"]])
     with server_of("n > 5") as server:
         wait_for("the advice", lambda: "another name" in str(server.run("SHOW QUERIES;")), 60)
+        # Only its checkpoints had stopped the query, so it went on after a reset beside the running server.
+        reset()
+        tries = server.log().count("the query has failed")
+        wait_for("another try", lambda: server.log().count("the query has failed") > tries, 90)
 
-    reset()
     assert "set another KAFKA_TOPIC" in failure_at_start(server_of("n > 5"))
 
     with server_of("n > 0") as server:

@@ -216,7 +216,7 @@ impl Runner {
 
         // A task with such input moves to another member and takes a while to fail there, so all would look healthy.
         let fault = self.error.as_ref().and_then(Error::fault);
-        let has_bad_input = matches!(fault, Some(Fault::RecordsDeleted | Fault::KeysMisplaced));
+        let has_bad_input = matches!(fault, Some(Fault::RecordsDeleted | Fault::KeysMisplaced | Fault::RepairBlocked));
         let restart_at = now + pause;
         let held_until = match culprit {
             Some(_) => restart_at + STOP_HOLD,
@@ -239,6 +239,10 @@ impl Runner {
 
 impl Running {
     fn new(query: Arc<PersistentQuery>, runner: &Runner, config: &Config) -> Result<Self, String> {
+        if let Some(obstacle) = &query.obstacle {
+            return Err(obstacle.clone());
+        }
+
         let plan = query.plan().map_err(|error| error.message)?;
         let application = crate::application(&config.service_id, &query.id);
         let own = [

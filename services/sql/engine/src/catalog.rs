@@ -10,6 +10,7 @@ use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, did_you_mean, fail, p
 use highwater_streams_engine::{RecordPlace, StartOffsets};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::advice::REVERT_ADVICE;
 use crate::observer::LOG_COLUMNS;
 use crate::plan::PLAN_VERSIONS;
 use crate::source::Column;
@@ -60,6 +61,9 @@ pub struct PersistentQuery {
     pub owns_sink: bool,
     /// Whether `PAUSE` has stopped it.
     pub is_paused: bool,
+    /// Why it must not run. Only a queries file sets this, anew at each start.
+    #[serde(skip)]
+    pub obstacle: Option<String>,
     /// The keys of Streams that its session had set.
     pub properties: BTreeMap<String, String>,
     /// Who has created it, if the brokers have said so.
@@ -115,6 +119,11 @@ impl Catalog {
             ..Source::new("KSQL_PROCESSING_LOG", log_topic, 1)
         };
         Self { sources: [(log.name.clone(), Arc::new(log))].into(), ..Self::default() }
+    }
+
+    /// Whether it has a table on one of Debezium's topics.
+    pub fn has_captured_tables(&self) -> bool {
+        self.sources.values().any(|source| source.value.encoding.is_debezium())
     }
 
     /// Applies the changes of one statement.

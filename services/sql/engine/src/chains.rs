@@ -125,6 +125,7 @@ mod tests {
                 owns_sink: false,
                 has_older_results: false,
                 is_paused: false,
+                obstacle: None,
                 properties: BTreeMap::new(),
                 owner: None,
                 start_offsets: BTreeMap::new(),

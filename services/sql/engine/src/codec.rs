@@ -12,6 +12,7 @@ mod schemas;
 mod tests;
 mod values;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use highwater_formats::avro::FieldAliases;
@@ -23,6 +24,7 @@ use highwater_sql_expr::json::{self, FlatReader, ObjectWriter, Times, Typed};
 use highwater_sql_expr::logical::ConnectSchema;
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::{Error, Type, fail};
+use serde::de::IgnoredAny;
 
 pub(crate) use self::coverage::{Coverage, has_struct};
 pub(crate) use self::envelope::schema_of_envelope;
@@ -136,6 +138,39 @@ impl Codec {
     #[inline]
     pub fn flat_reader_for(&self, bytes: &[u8]) -> Option<&FlatReader> {
         self.flat_reader.as_ref().filter(|_| !may_be_envelope(bytes))
+    }
+
+    /// Fails unless a record has exactly the fields of its columns. Other bytes are left to [`decode`](Self::decode).
+    pub fn check_fields(&self, bytes: &[u8]) -> Result<()> {
+        let (Type::Struct(columns), Some(fields)) = (&self.written, self.field_names(bytes)) else { return Ok(()) };
+        let has_column = |field: &String| columns.iter().any(|(name, _)| name.eq_ignore_ascii_case(field));
+        if fields.len() == columns.len() && fields.iter().all(has_column) {
+            return Ok(());
+        }
+        Err(SerdeError::new(format!(
+            "it has the fields ({:.200}): declare exactly these as PRIMARY KEY",
+            fields.join(", ")
+        )))
+    }
+
+    fn field_names(&self, bytes: &[u8]) -> Option<Vec<String>> {
+        match self.encoding {
+            Encoding::Json if let Some(envelope) = self.envelope_schema(bytes) => {
+                let fields = &envelope.fields.first()?.fields;
+                (!fields.is_empty()).then(|| fields.iter().map(|schema| schema.field.clone()).collect())
+            }
+            Encoding::Json | Encoding::JsonSr => {
+                let object: BTreeMap<String, IgnoredAny> = serde_json::from_slice(unframed(bytes)).ok()?;
+                Some(object.into_keys().collect())
+            }
+            Encoding::Avro | Encoding::Protobuf => self.schemas.field_names(bytes),
+            Encoding::Kafka
+            | Encoding::Delimited
+            | Encoding::None
+            | Encoding::ProtobufNosr
+            | Encoding::DebeziumJson
+            | Encoding::DebeziumAvro => None,
+        }
     }
 
     /// Whether a record says what its numbers count.

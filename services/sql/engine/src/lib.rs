@@ -29,6 +29,7 @@ mod planner;
 mod platform;
 mod push;
 mod records;
+mod repairs;
 mod reservation;
 mod sandbox;
 mod selection;
@@ -60,6 +61,7 @@ pub use self::platform::{
     ServerPlatform, Services, TopicInfo,
 };
 pub use self::records::has_connector_config;
+pub use self::repairs::Repairs;
 pub use self::reservation::Reservation;
 pub use self::sandbox::Sandbox;
 pub use self::session::{

@@ -8,7 +8,7 @@ use highwater_sql_expr::{Context, Environment, Value};
 use highwater_sql_syntax::{Error, Result, Type};
 use highwater_streams_engine::{Culprit, Deviations, Query, RawRecord, Rows};
 
-use crate::{Action, Authority, Catalog, Change, Counts, LogEntry, Registry, Reservation};
+use crate::{Action, Authority, Catalog, Change, Counts, LogEntry, Registry, Repairs, Reservation};
 
 /// Kafka's default for `retention.ms`.
 pub const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
@@ -67,6 +67,8 @@ pub trait Platform {
 
     /// All topics, or the one of this name if it exists.
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>>;
+    /// The id of a topic.
+    fn topic_id(&self, topic: &str) -> Result<u128>;
     /// Fails if [`create_topic`](Self::create_topic) would, and changes nothing.
     fn validate_topic(&self, topic: &NewTopic) -> Result<()>;
     /// Creates a topic, unless it exists.
@@ -107,11 +109,6 @@ pub trait ServerPlatform: Platform {
     fn deviations(&self, query: &str) -> Option<Deviations>;
     /// A topic's own retention, if the brokers give one that exceeds their default. Unlimited is `i64::MAX`.
     fn longer_retention_ms(&self, topic: &str) -> Option<i64>;
-    /// The id of a topic.
-    ///
-    /// # Errors
-    /// The brokers do not describe it.
-    fn topic_id(&self, topic: &str) -> Result<u128>;
 }
 
 /// The choices for a queries file that all servers and all later starts must share. The first for a key is final.
@@ -132,6 +129,8 @@ pub struct Services {
     pub environment: Arc<dyn Environment>,
     /// The schema registry.
     pub registry: Arc<dyn Registry>,
+    /// The repairs of captured tables.
+    pub repairs: Arc<Repairs>,
 }
 
 /// A topic's size.

@@ -9,6 +9,7 @@
 mod captured;
 mod merge;
 mod progress;
+mod repairs;
 mod router;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use highwater_streams_engine::{
 use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
+use self::repairs::RepairState;
 use self::router::Router;
 use crate::chains::needs_order;
 use crate::codec::debezium;
@@ -62,6 +64,7 @@ struct PushQuery<'a> {
     /// By topic.
     scanners: BTreeMap<&'a str, Scanner>,
     captured: CapturedRows,
+    repairs: RepairState<'a>,
     /// See [`Layout::scattered_tables`](crate::plan::Layout::scattered_tables).
     scattered_tables: BTreeSet<String>,
     /// Whether it passes on a table's changes without state. A key may be in two partitions, so they are merged by their
@@ -130,10 +133,10 @@ impl<'a> PushQuery<'a> {
     ) -> Result<Self> {
         let handling = session.error_handling()?;
         let plan = &planned.plan;
-        debezium::check_newest_events(plan, platform)?;
         let scattered_tables = scattered_tables(plan, platform)?;
         let mut laid_out = plan.clone();
         laid_out.layout.scattered_tables.clone_from(&scattered_tables);
+        laid_out.layout.checked_events = debezium::check_newest_events(plan, platform)?;
         let (topology, observer) = laid_out.topology("transient", platform.services(), None)?;
         let delay_ms = plan.delay_ms();
         let topology = topology.with_delay(delay_ms);
@@ -145,11 +148,12 @@ impl<'a> PushQuery<'a> {
             {
                 let columns = plan.root.scanned_columns(&source.topic);
                 let observer = observer.of_step(step.id);
-                let scanner = Scanner::new(source, &columns, plan.layout.key_encoding, platform.services(), observer)?;
+                let scanner = Scanner::new(source, &columns, &laid_out.layout, platform.services(), observer)?;
                 scanners.insert(source.topic.as_str(), scanner);
             }
         }
 
+        let repairs = RepairState::new(plan, extent, platform)?;
         let (subscription, mut merge) = subscribe(plan, extent, platform)?;
         let progress = match platform.server().filter(|_| plan.root.steps().into_iter().any(needs_order)) {
             Some(server) => Progress::open(server, plan, &subscription, extent)?,
@@ -177,6 +181,7 @@ impl<'a> PushQuery<'a> {
             subscription,
             scanners,
             captured: CapturedRows::new(session.memory_bytes() / 2),
+            repairs,
             scattered_tables,
             is_in_record_order: planned.kind == SourceKind::Table && !keeps_tables(plan),
             merge,
@@ -202,6 +207,7 @@ impl<'a> PushQuery<'a> {
         while self.rows_left > 0 {
             self.read_clock();
             self.review_progress(extent, memory_bytes)?;
+            self.review_repairs()?;
             let has_processed = self.process_slice(output)?;
             if let Some(error) = self.unreadable.take_if(|_| !has_processed) {
                 return Err(error);
@@ -378,9 +384,14 @@ impl<'a> PushQuery<'a> {
     }
 
     fn enqueue(&mut self, index: usize, records: &[RawRecord]) -> Result<()> {
-        let rows = self.scan(index, records)?;
-        self.check_earlier_rows(index, self.subscription.partitions[index].next)?;
-        self.merge.handle_records(index, rows, self.subscription.partitions[index].next);
+        let next = self.subscription.partitions[index].next;
+        let mut rows = self.scan(index, records)?;
+        if self.unreadable.is_none() {
+            self.maybe_repair(index, next, &mut rows)?;
+        }
+
+        self.check_earlier_rows(index, next)?;
+        self.merge.handle_records(index, rows, next);
         self.review_pause(index);
         Ok(())
     }
@@ -405,6 +416,7 @@ impl<'a> PushQuery<'a> {
     fn scan(&mut self, index: usize, records: &[RawRecord]) -> Result<Vec<RawRecord>> {
         let mut rows = Vec::with_capacity(records.len());
         for record in records {
+            self.maybe_repair(index, record.offset, &mut rows)?;
             self.check_earlier_rows(index, record.offset)?;
             match self.scan_record(index, record, &mut rows) {
                 Ok(()) => {}
@@ -442,7 +454,7 @@ impl<'a> PushQuery<'a> {
 
         let partitions = self.subscription.partitions.iter().filter(|other| other.topic == cursor.topic).count();
         let updates = scanner.read_event(cursor.partition, record).and_then(|event| {
-            let updates = self.captured.apply(index, event, partitions as i32);
+            let updates = self.captured.apply(index, record.offset, event, partitions as i32);
             updates.map_err(|error| RecordError::new(None, SerdeError::new(error)))
         });
         let is_shown = self.merge.is_shown(index, record.offset);
@@ -464,7 +476,7 @@ impl<'a> PushQuery<'a> {
         if let Some((own_key, row)) = self.scanners[topic].skipped_row(partition, record)? {
             key = own_key;
             let row = debezium::filled(row, self.captured.row(index, &key));
-            self.captured.set_row(index, &key, Some(row));
+            self.captured.set_row(index, &key, record.offset, Some(row));
         }
 
         if self.skips_unreadable || self.merge.is_shown(index, record.offset) {

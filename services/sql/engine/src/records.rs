@@ -234,6 +234,11 @@ impl Reader {
             return Ok(vec![Value::Null; self.key_width + self.window.map_or(0, |_| 2)]);
         };
 
+        // Rows whose keys differ only in a field without a column would be merged.
+        if self.debezium_columns.is_some() {
+            self.key.check_fields(bytes).map_err(|cause| RecordError::new(Some(Part::Key), cause))?;
+        }
+
         let bounds = match self.window {
             Some(KeyWindow::Tumbling { size } | KeyWindow::Hopping { size }) => {
                 let start = split_off_time(&mut bytes)?;

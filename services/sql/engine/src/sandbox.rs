@@ -13,6 +13,7 @@ use highwater_streams_engine::{Query, RawRecord, Rows};
 
 use self::running::Running;
 use self::services::Memory;
+use crate::repairs::NOTICES_TOPIC;
 use crate::{
     Access, Catalog, Change, Feed, LogEntry, NewTopic, Platform, Polled, QueryStatus, Services, TopicInfo,
     dead_letter_topic,
@@ -57,7 +58,8 @@ impl Default for Sandbox {
             topics: [(LOG_TOPIC.to_owned(), vec![Vec::new()])].into(),
             ..State::default()
         };
-        Self { services: Services { environment: memory.clone(), registry: memory }, state: RefCell::new(state) }
+        let services = Services { environment: memory.clone(), registry: memory, repairs: Arc::default() };
+        Self { services, state: RefCell::new(state) }
     }
 }
 
@@ -210,6 +212,11 @@ impl Platform for Sandbox {
             .collect())
     }
 
+    /// The same as in the drivers of its queries.
+    fn topic_id(&self, _: &str) -> Result<u128> {
+        Ok(0)
+    }
+
     fn validate_topic(&self, _: &NewTopic) -> Result<()> {
         Ok(())
     }
@@ -238,6 +245,9 @@ impl Platform for Sandbox {
     fn produce(&self, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
         let state = &mut *self.state.borrow_mut();
         for (partition, record) in records {
+            if topic == NOTICES_TOPIC {
+                self.services.repairs.add(&record);
+            }
             state.append(topic, Some(partition as usize), record)?;
             state.run()?;
         }

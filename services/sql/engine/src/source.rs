@@ -56,6 +56,9 @@ pub struct Source {
     /// The column that has a record's time, and its pattern if it is a string.
     pub(crate) timestamp: Option<(String, Option<String>)>,
     pub(crate) window: Option<KeyWindow>,
+    /// For a captured table: what it has declared about the rows that a repair does not send again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) deletes_stale_rows: Option<bool>,
     pub(crate) is_read_only: bool,
     pub(crate) statement: String,
 }
@@ -146,6 +149,7 @@ impl Source {
             value: Format::new(Encoding::Json, true),
             timestamp: None,
             window: None,
+            deletes_stale_rows: None,
             is_read_only: false,
             statement: String::new(),
             owner: None,

@@ -102,6 +102,6 @@ impl Context {
             Some(header) if !self.lends_registry_user() => self.statements_registry.with_authorization(header.expose()),
             Some(_) | None => self.statements_registry.clone(),
         };
-        services::of(registry)
+        Services { repairs: Arc::clone(&self.services.repairs), ..services::of(registry) }
     }
 }

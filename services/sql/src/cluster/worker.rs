@@ -26,7 +26,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 use super::guard::{Guard, Inquirer, Round};
-use super::{CommandTopic, Workers};
+use super::{CommandTopic, Workers, repairs};
 use crate::brokers::Context;
 use crate::config::Config;
 use crate::services::Restricted;
@@ -128,6 +128,7 @@ impl Launch<'_> {
             log: log.clone(),
         };
         guard.start().map_err(Failure::failed)?;
+        repairs::watch(context, catalog.clone(), stop.clone(), log).map_err(Failure::failed)?;
 
         let service_id = config.service_id().to_owned();
         let command_topic = match fixed {

@@ -300,6 +300,16 @@ impl TestDriver {
         Ok(())
     }
 
+    /// Applies the repairs of captured tables, which an application looks for several times a second.
+    #[doc(hidden)]
+    pub fn apply_repairs(&mut self) -> Result<()> {
+        let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
+        for (task, _) in &mut self.tasks {
+            task.review_repairs(shared);
+        }
+        self.run()
+    }
+
     /// Closes the windows that only [the delay](Topology::with_delay) keeps open, as after a pause of all sources.
     #[doc(hidden)]
     pub fn settle(&mut self) -> Result<()> {

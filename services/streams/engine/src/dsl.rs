@@ -32,7 +32,7 @@ use highwater_wire::records::Record as Fetched;
 
 pub(crate) use self::asynchronous::{AsyncOperator, Queued};
 pub use self::asynchronous::{Call, CallOutcome, Executor, RunningCall};
-pub use self::captured::CapturedChange;
+pub use self::captured::{CapturedChange, Repair, SourcePosition};
 pub use self::combined::{Combined, Partial};
 pub use self::elements::{CollectionId, ElementAggregate, Elements};
 pub use self::grouped::{Either, Grouped, GroupedTable};
@@ -242,6 +242,8 @@ impl Builder {
             is_table,
             unpartitioned_bytes: K::UNPARTITIONED_BYTES,
             on_skip: None,
+            find_repair: None,
+            delete_stale: None,
             decode: Box::new(move |partition, record| {
                 decode(partition, record).map(|it| (it.timestamp, Box::new(it) as Box<dyn Any>))
             }),

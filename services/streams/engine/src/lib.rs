@@ -46,7 +46,8 @@ pub use self::dsl::{
 };
 #[doc(hidden)]
 pub use self::dsl::{
-    Calendar, CapturedChange, CollectionId, ElementAggregate, Elements, Group, GroupOperator, Partial, RowChange,
+    Calendar, CapturedChange, CollectionId, ElementAggregate, Elements, Group, GroupOperator, Partial, Repair,
+    RowChange, SourcePosition,
 };
 pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 #[doc(hidden)]

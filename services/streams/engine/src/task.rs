@@ -18,6 +18,7 @@ mod order;
 mod outliers;
 mod partitioners;
 mod queue;
+mod repairs;
 #[cfg(test)]
 mod tests;
 mod timers;
@@ -34,6 +35,7 @@ pub(crate) use self::input::Input;
 use self::order::Choice;
 pub(crate) use self::partitioners::{KeyHomes, Placement};
 pub(crate) use self::queue::memory_of;
+use self::repairs::Sweep;
 use self::timers::{Tick, parse_tick};
 use crate::checkpoint::Checkpoint;
 use crate::context::{Context, Output, Shared, TIME_MAX};
@@ -64,6 +66,7 @@ pub(crate) struct Task {
     unfinished_tick: Option<i64>,
     /// Whether an operator may have windows left to close.
     has_backlog: bool,
+    sweep: Option<Sweep>,
     /// Since when it has waited for an input that is at its end.
     waiting_since: Option<Instant>,
     /// When it last had a record or a tick.
@@ -105,6 +108,7 @@ impl Task {
             are_placements_compared: false,
             unfinished_tick: None,
             has_backlog: true,
+            sweep: None,
             waiting_since: None,
             active_at: now.mono,
             punctuations: part.nodes.iter().filter_map(scheduled).collect(),
@@ -206,7 +210,7 @@ impl Task {
 
     /// Whether the input that it has taken has results that are yet to be emitted.
     pub fn has_unfinished_work(&self) -> bool {
-        self.has_backlog || self.unfinished_tick.is_some() || !self.calls.is_empty()
+        self.has_backlog || self.sweep.is_some() || self.unfinished_tick.is_some() || !self.calls.is_empty()
     }
 
     /// The offsets that it has yet to process.
@@ -267,6 +271,8 @@ impl Task {
         let mut cx = self.context(shared, state, out);
         if self.has_backlog {
             self.close_backlog(&mut cx)?;
+        } else if self.sweep.is_some() {
+            self.continue_sweep(&mut cx)?;
         } else if let Some(due) = self.punctuations.iter().position(|(_, at)| *at <= now.mono) {
             self.punctuate_by_clock(due, &mut cx, now)?;
         } else if let Some(time) = self.unfinished_tick {

@@ -10,6 +10,7 @@ use highwater_serdes::Form;
 use highwater_wire::records::Record as Fetched;
 
 use crate::context::{Context, Record};
+use crate::dsl::{Repair, SourcePosition};
 use crate::error::fail;
 use crate::progress::{Channel, Lineage, Links, Timing};
 use crate::state::Shape;
@@ -103,6 +104,10 @@ pub(crate) struct Node {
 type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
 /// Changes the state for a record that has been skipped, after its other effects were undone.
 type SkipHandler = Box<dyn Fn(&mut Context<'_>, &Fetched) -> Result<()> + Send + Sync>;
+/// Returns the last repair whose records precede a position.
+type RepairFinder = Box<dyn Fn(SourcePosition) -> Option<Repair> + Send + Sync>;
+/// Deletes some stale rows from a key on, and returns the key at which to continue.
+type Sweeper = Box<dyn Fn(&mut Context<'_>, &Repair, Option<&[u8]>) -> Result<Option<Vec<u8>>> + Send + Sync>;
 
 pub(crate) struct Source {
     pub topic: TopicId,
@@ -111,6 +116,8 @@ pub(crate) struct Source {
     pub unpartitioned_bytes: usize,
     pub decode: Decoder,
     pub on_skip: Option<SkipHandler>,
+    pub find_repair: Option<RepairFinder>,
+    pub delete_stale: Option<Sweeper>,
     pub forward: fn(&mut Context<'_>, NodeId, Box<dyn Any>) -> Result<()>,
 }
 
@@ -183,7 +190,7 @@ impl fmt::Debug for Topology {
 impl StoreSpec {
     /// Whether equal keys must meet in it. Others keep what one partition has, in its order.
     pub fn is_keyed(&self) -> bool {
-        !matches!(self.signature.as_str(), "calls" | "captured")
+        !matches!(self.signature.as_str(), "calls" | "captured rows")
     }
 }
 

@@ -20,6 +20,9 @@ pub(super) struct Notice {
     pub id: i64,
     #[serde(flatten)]
     pub begin: Begin,
+    /// The offset after the repair's last record in each partition, for readers that ask the brokers nothing.
+    #[serde(default)]
+    pub ends: Vec<i64>,
     pub source: Object,
     pub doubt: Option<String>,
 }
@@ -54,12 +57,12 @@ impl Begin {
 }
 
 impl Notice {
-    /// The notice for the topic that has the id `topic_id` now. All records of a newer topic are the repair's.
-    pub fn new(id: i64, mut begin: Begin, topic_id: String, Provenance { source, doubt }: Provenance) -> Self {
-        if begin.topic_id.as_ref() != Some(&topic_id) {
-            begin = Begin { topic_id: Some(topic_id), begins: Vec::new() };
+    /// `end` is the topic's end now. All records of a newer topic are the repair's.
+    pub fn new(id: i64, mut begin: Begin, end: Begin, Provenance { source, doubt }: Provenance) -> Self {
+        if begin.topic_id != end.topic_id {
+            begin = Begin { topic_id: end.topic_id, begins: Vec::new() };
         }
-        Self { id, begin, source, doubt }
+        Self { id, begin, ends: end.begins, source, doubt }
     }
 
     pub fn record(&self, topic: &str) -> OutgoingRecord {

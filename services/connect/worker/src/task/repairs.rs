@@ -269,7 +269,7 @@ impl<'a> Repairs<'a> {
 
     /// `None` if the notice is for an earlier topic of this name.
     async fn prepare(&self, topic: String, notice: Notice, pipeline: &mut Pipeline) -> Result<Option<Job>> {
-        let Notice { id, begin, source, doubt } = notice;
+        let Notice { id, begin, source, doubt, .. } = notice;
         let layout = self.admin.layout(&topic).await?.filter(|layout| begin.topic_id == Some(layout.id.to_string()));
         let Some(layout) = layout else { return Ok(None) };
 

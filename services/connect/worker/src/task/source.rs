@@ -289,7 +289,11 @@ impl Writer<'_> {
 
     async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, mut provenance: Provenance) -> Result<()> {
         // A topic that does not exist has no copies.
-        let Some(layout) = self.admin()?.layout(topic).await? else { return Ok(()) };
+        let end = Begin::find(self.admin()?, topic).await?;
+        if end.topic_id.is_none() {
+            return Ok(());
+        }
+
         self.authorize(topic).await?;
         let Run { host, recipe, .. } = self.run;
         notice::ensure_topic(self.admin()?, &recipe.settings).await?;
@@ -302,7 +306,7 @@ impl Writer<'_> {
         let doubt = doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned()));
         provenance.doubt = provenance.doubt.or(doubt);
 
-        let notice = Notice::new((host.random() >> 11).cast_signed(), begin, layout.id.to_string(), provenance);
+        let notice = Notice::new((host.random() >> 11).cast_signed(), begin, end, provenance);
         self.acknowledgement(self.producer.produce(vec![notice.record(topic)])).await.map(drop)
     }
 

@@ -1,19 +1,19 @@
-//! The truncations and the unchanged large values in a scan of Debezium's events.
+//! The truncations, the repairs and the unchanged large values in a scan of Debezium's events.
 //!
 //! A scan keeps each key's last event. If that is *incomplete*, because it has a placeholder, the topic is read a second
 //! time for the earlier values of only those keys. So a scan without placeholders needs no memory for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_sql_expr::Value;
 use highwater_sql_expr::value::weight;
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::{self as streams, RawRecord};
+use highwater_streams_engine::{self as streams, RawRecord, Repair, SourcePosition};
 
 use super::conditions::Conditions;
-use super::ranges::RangeReader;
+use super::ranges::{RangeReader, Ranges};
 use super::{ROW_BYTES, identity};
-use crate::codec::debezium::{self, LastEvents, UNAVAILABLE, UNORDERED, is_placeholder};
+use crate::codec::debezium::{self, LastEvents, Truncation, UNAVAILABLE, UNORDERED, is_placeholder};
 use crate::records::{Decoded, Reader};
 use crate::topics::{filled_partitions, partition_count};
 use crate::{Platform, Reservation, Source};
@@ -23,8 +23,13 @@ pub struct ChangeEvents<'a> {
     platform: &'a dyn Platform,
     source: &'a Source,
     reader: Reader,
-    /// By partition: the offset of its last truncation, and whether that is one of a replacement.
-    truncations: BTreeMap<i32, (i64, bool)>,
+    partitions: i32,
+    /// The last truncation in each partition, and its offset.
+    truncations: BTreeMap<i32, (i64, Truncation)>,
+    /// The last repair in each partition.
+    repairs: BTreeMap<i32, Repair>,
+    /// The partitions and keys of the stale rows that a repair has an objection to deleting.
+    contested: BTreeSet<(i32, Vec<u8>)>,
     /// The columns that the events of each partition have had.
     columns: BTreeMap<i32, Vec<u8>>,
     last_events: LastEvents,
@@ -69,7 +74,12 @@ struct Previous {
 
 impl<'a> ChangeEvents<'a> {
     /// `None` for a source in another format.
-    pub(super) fn of(platform: &'a dyn Platform, source: &'a Source, columns: &[usize]) -> Result<Option<Self>> {
+    pub(super) fn of(
+        platform: &'a dyn Platform,
+        source: &'a Source,
+        columns: &[usize],
+        ranges: &Ranges,
+    ) -> Result<Option<Self>> {
         if !source.value.encoding.is_debezium() {
             return Ok(None);
         }
@@ -77,7 +87,10 @@ impl<'a> ChangeEvents<'a> {
             platform,
             source,
             reader: Reader::new(source, columns, false, &platform.services().registry)?,
+            partitions: partition_count(platform, &source.topic)?,
             truncations: BTreeMap::new(),
+            repairs: repairs_in(platform, source, ranges)?,
+            contested: BTreeSet::new(),
             columns: BTreeMap::new(),
             last_events: LastEvents::default(),
             incomplete: BTreeMap::new(),
@@ -92,7 +105,10 @@ impl<'a> ChangeEvents<'a> {
     /// The caller's memory is used up, or the registry is unavailable.
     pub fn take(&mut self, partition: i32, record: &RawRecord) -> Result<bool> {
         if self.reader.is_truncation(record) {
-            self.truncations.insert(partition, (record.offset, debezium::is_of_replacement(record)));
+            if self.clears(record) {
+                self.truncations.insert(partition, (record.offset, Truncation::of(record)));
+                self.contested.retain(|(other, _)| *other != partition);
+            }
             return Ok(true);
         }
         let Decoded { key, row, .. } = match self.reader.read(partition, record) {
@@ -103,6 +119,7 @@ impl<'a> ChangeEvents<'a> {
 
         let place = (identity(&key), partition);
         self.bytes -= self.incomplete.remove(&place).map_or(0, |replaced| replaced.bytes());
+        self.follow_contested(partition, record.offset, &place.0, row.is_some())?;
         let Some(row) = row else { return Ok(false) };
 
         let dropped_column = self.follow_columns(partition, record, &row).err();
@@ -118,6 +135,27 @@ impl<'a> ChangeEvents<'a> {
         self.reservation.resize(self.bytes).map(|()| true)
     }
 
+    /// Whether a truncation removes the rows of its partition. Otherwise a repair does.
+    fn clears(&self, truncation: &RawRecord) -> bool {
+        self.partitions == 1 || Truncation::of(truncation) != Truncation::Announced
+    }
+
+    fn follow_contested(&mut self, partition: i32, offset: i64, key: &[u8], has_row: bool) -> Result<()> {
+        let Some(repair) = self.repairs.get(&partition).filter(|repair| repair.objection.is_some()) else {
+            return Ok(());
+        };
+
+        let place = (partition, key.to_vec());
+        if self.contested.remove(&place) {
+            self.bytes -= ROW_BYTES + key.len();
+        }
+        if has_row && offset < repair.begin {
+            self.contested.insert(place);
+            self.bytes += ROW_BYTES + key.len();
+        }
+        self.reservation.resize(self.bytes)
+    }
+
     /// Fails if an event lacks a column that its partition has had.
     fn follow_columns(&mut self, partition: i32, record: &RawRecord, row: &[Value]) -> streams::Result<()> {
         let Some(presence) = self.reader.presence(record, row) else { return Ok(()) };
@@ -126,19 +164,30 @@ impl<'a> ChangeEvents<'a> {
         outcome
     }
 
-    /// The offset of the last truncation in each partition that has one. The records before it are no rows.
+    /// For each partition with a truncation or a repair: the last offset at which a record is no row.
     pub fn truncations(&self) -> BTreeMap<i32, i64> {
-        self.truncations.iter().map(|(partition, (offset, _))| (*partition, *offset)).collect()
+        let mut offsets: BTreeMap<_, _> =
+            self.repairs.iter().map(|(partition, repair)| (*partition, repair.begin - 1)).collect();
+        for (partition, (offset, _)) in &self.truncations {
+            let last = offsets.entry(*partition).or_insert(*offset);
+            *last = (*last).max(*offset);
+        }
+        offsets
     }
 
     /// Completes the rows that it has taken, after all records of its partitions.
     pub(super) fn complete(mut self, conditions: &Conditions<'_>) -> Result<Vec<CompletedRow>> {
         let source = self.source;
         let topic = &source.topic;
-        for (partition, (offset, is_of_replacement)) in &self.truncations {
-            if !is_of_replacement && partition_count(self.platform, topic)? > 1 {
+        for (partition, (offset, truncation)) in &self.truncations {
+            if *truncation == Truncation::Plain && self.partitions > 1 {
                 fail!("offset {offset} of {topic}-{partition}: {UNORDERED}");
             }
+        }
+        if let Some(objection) =
+            self.contested.first().and_then(|(partition, _)| self.repairs[partition].objection.as_ref())
+        {
+            fail!("{objection}");
         }
 
         let truncations = self.truncations();
@@ -178,15 +227,15 @@ impl<'a> ChangeEvents<'a> {
 
         let topic = &self.source.topic;
         let now_ms = self.platform.services().environment.now_ms();
-        let ranges = filled_partitions(self.platform, topic, partition_count(self.platform, topic)?)?;
+        let ranges = filled_partitions(self.platform, topic, self.partitions)?;
         let mut fetcher = RangeReader::new(self.platform, self.source, ranges, now_ms)?;
         while !fetcher.has_ended() {
             let Some((partition, records)) = fetcher.poll()? else { continue };
             for record in &records {
-                if self.reader.is_truncation(record) {
-                    self.truncate_previous(partition, record);
-                } else {
+                if !self.reader.is_truncation(record) {
                     self.add_previous(partition, record);
+                } else if self.clears(record) {
+                    self.truncate_previous(partition, record);
                 }
             }
             self.reservation.resize(self.bytes)?;
@@ -252,4 +301,18 @@ impl Incomplete {
         let message_bytes = self.dropped_column.as_ref().map_or(0, |error| error.problem().len());
         ROW_BYTES + size_of::<Self>() + message_bytes + values.map(weight).sum::<usize>()
     }
+}
+
+/// The last repair of each partition whose records are all in its range.
+fn repairs_in(platform: &dyn Platform, table: &Source, ranges: &Ranges) -> Result<BTreeMap<i32, Repair>> {
+    let repairs = &platform.services().repairs;
+    repairs.refresh(platform)?;
+
+    let topic_id = platform.topic_id(&table.topic)?;
+    let mut found = BTreeMap::new();
+    for (partition, range) in ranges {
+        let position = SourcePosition { topic_id, partition: *partition, next_offset: range.end };
+        found.extend(repairs.find(table, position).map(|repair| (*partition, repair)));
+    }
+    Ok(found)
 }

@@ -208,8 +208,9 @@ impl Relation {
         &'a self,
         platform: &'a dyn Platform,
         columns: &[usize],
+        ranges: &Ranges,
     ) -> Result<Option<ChangeEvents<'a>>> {
-        ChangeEvents::of(platform, &self.source, columns)
+        ChangeEvents::of(platform, &self.source, columns, ranges)
     }
 
     /// A decoder for the columns at some distinct positions.

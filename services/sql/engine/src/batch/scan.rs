@@ -42,6 +42,7 @@ impl Executor<'_> {
 
         let reader = Reader::new(source, columns, false, &self.platform.services().registry)?;
         let ranges = ranges(self.platform, source, &conditions, &self.ends)?;
+        let mut events = ChangeEvents::of(self.platform, source, columns, &ranges)?;
         let fetcher = RangeReader::new(self.platform, source, ranges, self.began_ms)?;
         let emit = |partition, record: &RawRecord, sink: Sink<'_>| match reader.read(partition, record) {
             Ok(decoded) => decoded.row.map_or(MORE, sink),
@@ -52,7 +53,6 @@ impl Executor<'_> {
         }
 
         let mut last = LastRecords { by_key: HashMap::new(), held: self.memory.hold() };
-        let mut events = ChangeEvents::of(self.platform, source, columns)?;
         _ = self.read(fetcher, &mut |partition, record| {
             if let Some(events) = &mut events
                 && events.take(partition, &record)?

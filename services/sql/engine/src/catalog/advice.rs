@@ -8,6 +8,10 @@ use highwater_streams_engine::{Culprit, Error, Fault, RecordPlace, Remedy};
 use super::PersistentQuery;
 use crate::partitioning::REPARTITION_PROPERTY;
 
+/// For a query that an edit of its queries file has stopped.
+pub(crate) const REVERT_ADVICE: &str =
+    "in the queries file, restore its statement, or give the new one another name and topic";
+
 impl PersistentQuery {
     /// The message for an error that has ended this query, with what a user of SQL can do about it.
     /// `group` is the query's consumer group.
@@ -49,6 +53,9 @@ impl PersistentQuery {
 
     fn advice(&self, fault: Fault, remedy: &Remedy, group: &str) -> String {
         match remedy {
+            _ if fault == Fault::RepairBlocked => {
+                "a new declaration counts once the query's statement is run again with CREATE OR REPLACE".to_owned()
+            }
             Remedy::Restart => "the query starts again by itself".to_owned(),
             // An empty topic would lack the rows that the query has written.
             Remedy::CreateTopic { .. } if fault == Fault::OutputMissing && self.owns_sink => self.how_to_start_over(),
@@ -71,9 +78,7 @@ impl PersistentQuery {
                     self.how_to_start_over()
                 )
             }
-            Remedy::RevertTopology => {
-                "in the queries file, restore its statement, or give the new one another name and topic".to_owned()
-            }
+            Remedy::RevertTopology => REVERT_ADVICE.to_owned(),
             Remedy::TrustKeys => format!(
                 "if each key stays in one partition, run SET '{REPARTITION_PROPERTY}' = 'false'; and the query's \
                  statement with CREATE OR REPLACE. Otherwise set that to 'true', and then, {}",

@@ -31,7 +31,7 @@ pub(crate) const UNAVAILABLE: &str = "the update does not repeat a large value, 
 pub(crate) const UNORDERED: &str = "a truncation in one of several partitions does not say which rows of the others it \
     removes. Send the table again with `highwater connect snapshot --replace`";
 /// For the persistent queries that earlier releases have started.
-pub(crate) const NO_ROWS_KEPT: &str = "the event needs the table's earlier rows, which this query does not keep. Create \
+pub(crate) const NO_ROWS_KEPT: &str = "the change needs the table's earlier rows, which this query does not keep. Create \
     it anew, in a queries file with another name and topic, after SET 'highwater.debezium.keep.rows' = 'true'";
 
 /// From the year 10001 to below PostgreSQL's `infinity`. Microseconds since 1978 end up here if no schema names the unit.
@@ -43,9 +43,23 @@ const PLAUSIBLE_MS: Range<i64> = -8_520_336_000_000..10_413_792_000_000;
 #[derive(Clone)]
 pub(crate) enum Event {
     /// Without a row it is a deletion. With `is_refilling`, a replacement sends the whole row later if the table lacks it.
-    Update { row: Option<Row>, is_refilling: bool, presence: Option<Presence> },
-    /// A replacement sends one to each partition.
-    Truncation { is_of_replacement: bool },
+    Update {
+        row: Option<Row>,
+        is_refilling: bool,
+        presence: Option<Presence>,
+    },
+    Truncation(Truncation),
+}
+
+/// What tells a reader which rows of the other partitions a truncation removes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Truncation {
+    /// `snapshot --replace` sends one to each partition.
+    OfReplacement,
+    /// The notice of a repair follows.
+    Announced,
+    /// Nothing does.
+    Plain,
 }
 
 impl Event {
@@ -62,8 +76,10 @@ impl Event {
         }
 
         match self {
-            Self::Truncation { is_of_replacement } if is_of_replacement || partitions == 1 => Ok(CapturedChange::Clear),
-            Self::Truncation { .. } => Err(streams::Error::record(UNORDERED)),
+            Self::Truncation(_) if partitions == 1 => Ok(CapturedChange::Clear),
+            Self::Truncation(Truncation::OfReplacement) => Ok(CapturedChange::Clear),
+            Self::Truncation(Truncation::Announced) => Ok(CapturedChange::Nothing),
+            Self::Truncation(Truncation::Plain) => Err(streams::Error::record(UNORDERED)),
             Self::Update { row: Some(row), is_refilling, .. } if row.0.iter().any(is_placeholder) => {
                 let row = filled(row, previous()?);
                 let is_complete = !row.0.iter().any(is_placeholder);
@@ -73,6 +89,18 @@ impl Event {
                 Ok(CapturedChange::Row(is_complete.then_some(row)))
             }
             Self::Update { row, .. } => Ok(CapturedChange::Row(row)),
+        }
+    }
+}
+
+impl Truncation {
+    pub fn of(record: &RawRecord) -> Self {
+        if has_header(record, "__highwater.replace") {
+            Self::OfReplacement
+        } else if has_header(record, "__highwater.announced") {
+            Self::Announced
+        } else {
+            Self::Plain
         }
     }
 }
@@ -113,14 +141,13 @@ pub(crate) fn is_truncation(event: &[Value]) -> bool {
     matches!(event.last(), Some(Value::String(operation)) if operation == "t")
 }
 
-/// Whether a truncation is one of those that `snapshot --replace` sends to every partition.
-pub(crate) fn is_of_replacement(record: &RawRecord) -> bool {
-    record.headers.iter().any(|(name, _)| name == "__highwater.replace")
-}
-
 /// Whether an update was captured while a replacement was sending the rows again.
 pub(crate) fn is_refilling(record: &RawRecord) -> bool {
-    record.headers.iter().any(|(name, _)| name == "__highwater.refilling")
+    has_header(record, "__highwater.refilling")
+}
+
+fn has_header(record: &RawRecord, wanted: &str) -> bool {
+    record.headers.iter().any(|(name, _)| name == wanted)
 }
 
 /// Replaces the placeholders of a row with the values of the previous one, as far as that has them.

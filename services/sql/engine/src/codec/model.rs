@@ -114,6 +114,12 @@ pub(super) fn field_of<'a>(schema: &'a Schema, model: &Model, name: &str) -> Opt
     Some((at, &fields[at]))
 }
 
+/// The names of the fields of a schema's root, if that is a struct.
+pub(super) fn field_names(schema: &Schema) -> Option<Vec<String>> {
+    let Kind::Struct(id) = schema.root().kind else { return None };
+    Some(schema[id].fields().iter().map(|field| field.name.clone()).collect())
+}
+
 /// The type of an array's elements or a map's values.
 pub(super) fn items_of(model: &Model) -> Option<&Model> {
     match &model.kind {

@@ -111,6 +111,11 @@ impl Schemas {
         conversion.read(value, &self.read)
     }
 
+    /// The fields of the schema that a record was written with, if that is available.
+    pub fn field_names(&self, bytes: &[u8]) -> Option<Vec<String>> {
+        model::field_names(self.reader(bytes).ok()?.0.decoding.schema())
+    }
+
     pub fn is_well_formed(&self, bytes: &[u8]) -> bool {
         self.reader(bytes).is_ok_and(|(reader, payload)| reader.decoding.decode(payload).is_ok())
     }

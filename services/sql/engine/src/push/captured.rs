@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use highwater_sql_expr::value::weight;
-use highwater_streams_engine::{CapturedChange, Error, Record, Result};
+use highwater_streams_engine::{CapturedChange, Error, Record, Repair, Result};
 
 use crate::codec::debezium::Event;
 use crate::records::RecordError;
@@ -18,13 +18,18 @@ use crate::topology::{Key, Row};
 const ENTRY_BYTES: usize = 100;
 const DEFERRED_BYTES: usize = 500;
 const FORGOTTEN: &str =
-    "the event needs earlier rows, which exceed half of highwater.query.memory.bytes. Use a persistent query";
+    "the change needs earlier rows, which exceed half of highwater.query.memory.bytes. Use a persistent query";
+
+/// Rows by key, each with the offset of its event.
+type Rows = BTreeMap<Key, (i64, Row)>;
 
 pub(super) struct CapturedRows {
-    /// By the index of their partition, and by key. `None` once they have exceeded `bytes_max`.
-    rows: Option<BTreeMap<usize, BTreeMap<Key, Row>>>,
+    /// By the index of their partition. `None` once they have exceeded `bytes_max`.
+    rows: Option<BTreeMap<usize, Rows>>,
     /// The columns that the events of each partition have had.
     columns: BTreeMap<usize, Vec<u8>>,
+    /// The highest event time in each partition.
+    times: BTreeMap<usize, i64>,
     /// Offsets and errors, by partition and key. Only a truncation overwrites an event without a key.
     deferred: BTreeMap<(usize, Key), (i64, RecordError)>,
     bytes: usize,
@@ -33,7 +38,14 @@ pub(super) struct CapturedRows {
 
 impl CapturedRows {
     pub fn new(bytes_max: usize) -> Self {
-        Self { rows: Some(BTreeMap::new()), columns: BTreeMap::new(), deferred: BTreeMap::new(), bytes: 0, bytes_max }
+        Self {
+            rows: Some(BTreeMap::new()),
+            columns: BTreeMap::new(),
+            times: BTreeMap::new(),
+            deferred: BTreeMap::new(),
+            bytes: 0,
+            bytes_max,
+        }
     }
 
     pub fn bytes(&self) -> usize {
@@ -59,56 +71,80 @@ impl CapturedRows {
     pub fn apply(
         &mut self,
         index: usize,
+        offset: i64,
         event: Record<Key, Event>,
         partitions: i32,
     ) -> Result<Vec<Record<Key, Option<Row>>>> {
         let Record { key, value: event, timestamp } = event;
+        self.times.insert(index, self.time_of(index).max(timestamp));
         let columns = self.columns.entry(index).or_default();
         let Some(all) = &mut self.rows else {
             return match event.change(&|| Err(Error::record(FORGOTTEN)), partitions, columns)? {
                 CapturedChange::Row(row) => {
-                    self.set_row(index, &key, None);
+                    self.set_row(index, &key, offset, None);
                     Ok(vec![Record::new(key, row, timestamp)])
                 }
+                CapturedChange::Nothing => Ok(Vec::new()),
                 CapturedChange::Clear => Err(Error::record(FORGOTTEN)),
             };
         };
 
         let rows = all.entry(index).or_default();
-        let change = event.change(&|| Ok(rows.get(&key).cloned()), partitions, columns)?;
+        let change = event.change(&|| Ok(rows.get(&key).map(|(_, row)| row.clone())), partitions, columns)?;
         let mut updates = Vec::new();
         match change {
             CapturedChange::Row(row) => {
-                self.set_row(index, &key, row.clone());
+                self.set_row(index, &key, offset, row.clone());
                 updates.push(Record::new(key, row, timestamp));
             }
             CapturedChange::Clear => {
                 self.deferred.retain(|(other, _), _| *other != index);
-                for (key, old) in std::mem::take(rows) {
+                for (key, (_, old)) in std::mem::take(rows) {
                     self.bytes -= bytes_of(&key, &old);
                     updates.push(Record::new(key, None, timestamp));
                 }
             }
+            CapturedChange::Nothing => {}
         }
         Ok(updates)
     }
 
+    /// Deletes the stale rows of a partition, and returns their keys. Fails with the reason why it cannot.
+    pub fn repair(&mut self, index: usize, repair: &Repair) -> Result<Vec<Key>, String> {
+        let rows = self.rows.as_mut().ok_or(FORGOTTEN)?.entry(index).or_default();
+        let stale: Vec<_> =
+            rows.iter().filter(|(_, (offset, _))| *offset < repair.begin).map(|(key, _)| key.clone()).collect();
+        if let Some(objection) = repair.objection.as_ref().filter(|_| !stale.is_empty()) {
+            return Err(objection.clone());
+        }
+
+        for key in &stale {
+            self.set_row(index, key, repair.begin, None);
+        }
+        Ok(stale)
+    }
+
+    /// A time that none of a partition's rows exceeds.
+    pub fn time_of(&self, index: usize) -> i64 {
+        self.times.get(&index).copied().unwrap_or(0)
+    }
+
     pub fn row(&self, index: usize, key: &Key) -> Option<Row> {
-        self.rows.as_ref()?.get(&index)?.get(key).cloned()
+        self.rows.as_ref()?.get(&index)?.get(key).map(|(_, row)| row.clone())
     }
 
     /// Overwrites a key's row, and the error of its last event.
-    pub fn set_row(&mut self, index: usize, key: &Key, row: Option<Row>) {
+    pub fn set_row(&mut self, index: usize, key: &Key, offset: i64, row: Option<Row>) {
         if key.is_some() && !self.deferred.is_empty() {
             self.deferred.remove(&(index, key.clone()));
         }
 
         let Some(all) = &mut self.rows else { return };
         let rows = all.entry(index).or_default();
-        self.bytes -= rows.remove(key).map_or(0, |old| bytes_of(key, &old));
+        self.bytes -= rows.remove(key).map_or(0, |(_, old)| bytes_of(key, &old));
         if let Some(row) = row {
             self.bytes += bytes_of(key, &row);
-            rows.insert(key.clone(), row);
+            rows.insert(key.clone(), (offset, row));
         }
 
         if self.bytes > self.bytes_max {
@@ -131,7 +167,7 @@ mod tests {
     use highwater_sql_expr::Value;
 
     use super::*;
-    use crate::codec::debezium::PLACEHOLDER;
+    use crate::codec::debezium::{PLACEHOLDER, Truncation};
 
     #[test]
     fn a_table_that_exceeds_the_memory_fails_only_at_an_event_that_needs_its_rows() {
@@ -142,10 +178,10 @@ mod tests {
         };
         for (bytes_max, is_kept) in [(1000, true), (10, false)] {
             let mut rows = CapturedRows::new(bytes_max);
-            let mut succeeds = |event| rows.apply(0, Record::new(Some(vec![1]), event, 0), 1).is_ok();
+            let mut succeeds = |event| rows.apply(0, 0, Record::new(Some(vec![1]), event, 0), 1).is_ok();
             assert!(succeeds(update("first")) && succeeds(update("second")));
             assert_eq!(succeeds(update(PLACEHOLDER)), is_kept);
-            assert_eq!(succeeds(Event::Truncation { is_of_replacement: true }), is_kept);
+            assert_eq!(succeeds(Event::Truncation(Truncation::OfReplacement)), is_kept);
         }
     }
 }

@@ -10,6 +10,7 @@ use highwater_sql_syntax::{Error, Result};
 use highwater_streams_engine::{self as streams, Culprit, Policy, RawRecord, TestDriver};
 
 use super::{Topics, Written};
+use crate::repairs::NOTICES_TOPIC;
 use crate::{ErrorHandling, LogEntry, Observer, PersistentQuery, QueryState, QueryStatus, Services, dead_letter_topic};
 
 /// The records that a query has written, by topic.
@@ -66,7 +67,9 @@ impl Running {
 
     /// Processes the next record, or stops before it. Also returns the entries for the processing log.
     pub fn advance(&mut self, topics: &Topics, written: &[Written]) -> Result<(Outputs, Vec<LogEntry>)> {
-        let error = match process(&mut self.driver, topics, &written[self.position]) {
+        let place @ (topic, ..) = &written[self.position];
+        let repaired = if topic == NOTICES_TOPIC { self.driver.apply_repairs() } else { Ok(()) };
+        let error = match repaired.and_then(|()| process(&mut self.driver, topics, place)) {
             Ok(outputs) => {
                 self.position += 1;
                 self.observer.summarize(&self.driver.stats());

@@ -7,7 +7,7 @@ use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 use super::authorizer::Authorizer;
 use super::context::StatementContext;
 use super::define::Definition;
-use super::{replace, warnings};
+use super::replace;
 use crate::records::Writer;
 use crate::source::{Column, Encoding, Part, With};
 use crate::topics::{self, Edge};
@@ -112,15 +112,9 @@ impl<'a> SourceDefiner<'a> {
             topics::sample(self.context.platform, &source.topic, 1, Edge::Oldest)?;
         }
 
-        let mut warnings = Vec::new();
-        if new_topic.is_none() && source.value.encoding.is_debezium() {
-            warnings = warnings::of_change_events(self.context.platform, &source)?;
-        }
-
         let message = if *kind == SourceKind::Table { "Table created" } else { "Stream created" };
         let mut definition =
             Definition::new((kind.noun(), &name.text, "create"), message, vec![Change::PutSource(source)]);
-        definition.warnings.extend(warnings);
         definition.new_topic = new_topic;
         Ok(definition)
     }

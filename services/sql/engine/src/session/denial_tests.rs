@@ -157,11 +157,11 @@ impl Guarded {
         let mut fixture = Fixture::default();
         fixture.run(SETUP);
 
-        let Services { environment, registry } = fixture.sandbox.services().clone();
+        let Services { environment, registry, repairs } = fixture.sandbox.services().clone();
         let guard = Arc::new(Guard { permissions, effects: Mutex::default(), registry });
         Self {
             sandbox: fixture.sandbox,
-            services: Services { environment, registry: guard.clone() },
+            services: Services { environment, registry: guard.clone(), repairs },
             guard,
             caller: None,
             state: None,
@@ -256,6 +256,10 @@ impl Platform for Guarded {
 
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
         self.sandbox.topics(only)
+    }
+
+    fn topic_id(&self, _: &str) -> Result<u128> {
+        Ok(0)
     }
 
     fn validate_topic(&self, topic: &NewTopic) -> Result<()> {

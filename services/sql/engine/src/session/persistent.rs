@@ -148,7 +148,7 @@ impl<'a> QueryDefiner<'a> {
         let mut planned = self.context.persistent_planner(Mode::Persistent, old).streaming(query)?;
         self.authorizer.authorize_sources(&planned.plan)?;
         if !session.is_queries_file() {
-            debezium::check_newest_events(&planned.plan, self.context.platform)?;
+            planned.plan.layout.checked_events = debezium::check_newest_events(&planned.plan, self.context.platform)?;
         }
 
         planned.plan.coalesces_updates = session.flag(COALESCE_PROPERTY).unwrap_or(false);
@@ -158,11 +158,11 @@ impl<'a> QueryDefiner<'a> {
                 session.flag(COMBINE_PROPERTY).unwrap_or(of_file.is_none_or(|layout| layout.combines_rows));
             planned.plan.layout.traces_sources = of_file.is_none_or(|layout| layout.traces_sources);
             planned.plan.layout.combines_sums = session.flag(COMBINE_PROPERTY).unwrap_or(false);
-            planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
 
             let keeps_rows = of_file.is_none_or(|layout| layout.keeps_captured_rows);
             planned.plan.layout.keeps_captured_rows =
                 planned.plan.reads_change_events() && session.flag(CAPTURED_ROWS_PROPERTY).unwrap_or(keeps_rows);
+            planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
         }
         Ok(planned)
     }
@@ -173,16 +173,26 @@ impl<'a> QueryDefiner<'a> {
         for step in plan.root.steps() {
             if step.operation == Operation::Repartition
                 && let Operation::Scan(source, _) = &step.inputs[0].operation
-                && source.timestamp.is_some()
-                && (self.context.session.flag(REPARTITION_PROPERTY) == Some(true)
-                    || !self.context.session.is_queries_file()
-                        && Partitioning::of(source, self.context.catalog, self.context.platform)?
-                            == Partitioning::Scattered)
+                && self.is_scattered(source, plan)?
             {
                 topics.insert(source.topic.clone());
             }
         }
         Ok(topics)
+    }
+
+    fn is_scattered(&self, table: &Source, plan: &Plan) -> Result<bool> {
+        // The bytes of an event's key change with its schema, which no sample foresees.
+        if table.value.encoding.is_debezium() && plan.layout.keeps_captured_rows && table.partitions > 1 {
+            return Ok(true);
+        }
+        if table.timestamp.is_none() {
+            return Ok(false);
+        }
+
+        let StatementContext { session, catalog, platform, .. } = self.context;
+        Ok(session.flag(REPARTITION_PROPERTY) == Some(true)
+            || !session.is_queries_file() && Partitioning::of(table, catalog, platform)? == Partitioning::Scattered)
     }
 
     fn starts_at_end(&self) -> bool {
@@ -374,6 +384,7 @@ impl<'a> QueryDefiner<'a> {
             sink: sink.name.clone(),
             owns_sink,
             is_paused: false,
+            obstacle: None,
             properties: properties.chain(on_error).collect(),
             skipped_records: old.map(|old| old.skipped_records.clone()).unwrap_or_default(),
             has_older_results: false,

@@ -18,10 +18,11 @@ use serde::{Deserialize, Serialize};
 use super::OLD_ROWS_PROPERTY;
 use super::context::StatementContext;
 use super::define::Definition;
+use crate::catalog::REVERT_ADVICE;
 use crate::codec::debezium;
 use crate::plan::{Layout, Sink};
 use crate::source::{Column, Format};
-use crate::{Catalog, Change, FileChoices, PersistentQuery, Source, topics};
+use crate::{Catalog, Change, FileChoices, PersistentQuery, Platform, Source, topics};
 
 /// Plans one statement's query in a context, without any effect.
 pub(super) type Planning<'a> = &'a dyn Fn(StatementContext<'_>) -> Result<Definition>;
@@ -41,22 +42,19 @@ pub(super) fn define(context: StatementContext<'_>, plan: Planning<'_>) -> Resul
     let mut definition = plan(StatementContext { file_layout: Some(&oldest), ..context })?;
     let Some(choices) = context.platform.file_choices() else { return Ok(definition) };
 
-    let layout = layout_of(choices, &query_of(&definition).id)?;
+    let layout = layout_of(context.platform, choices, query_of(&definition))?;
     let context = StatementContext { file_layout: Some(&layout), ..context };
     if layout != oldest {
         definition = plan(context)?;
     }
 
-    let definition = with_first_columns(context, choices, plan, definition)?;
-
-    // One that runs stops at the first event with another name, and leaves the file's other queries running.
-    let query = query_of(&definition);
-    let plan = query.plan()?;
-    if plan.reads_change_events() && !choices.has_started(&query.id)? {
-        debezium::check_newest_events(&plan, context.platform)?;
+    let mut definition = with_first_columns(context, choices, plan, definition)?;
+    let obstacle = check_sink(context, choices, &definition)?;
+    for change in &mut definition.changes {
+        if let Change::PutQuery(query) = change {
+            query.obstacle.clone_from(&obstacle);
+        }
     }
-
-    check_sink(context, choices, &definition)?;
     Ok(definition)
 }
 
@@ -87,11 +85,16 @@ fn query_of(definition: &Definition) -> &PersistentQuery {
     query.expect("the statement creates a query")
 }
 
-/// Fails if a query that starts anew would add its rows to those of another definition, unless that is accepted.
-fn check_sink(context: StatementContext<'_>, choices: &dyn FileChoices, definition: &Definition) -> Result<()> {
+/// Fails if a query that starts anew would add its rows to those of another definition, unless that is accepted. For
+/// one that has run before, it returns the error instead, so that the file's other queries keep running.
+fn check_sink(
+    context: StatementContext<'_>,
+    choices: &dyn FileChoices,
+    definition: &Definition,
+) -> Result<Option<String>> {
     let query = query_of(definition);
     let plan = query.plan()?;
-    let Some((hash, Sink { source: sink, .. })) = plan.result_hash().zip(plan.sink.as_ref()) else { return Ok(()) };
+    let Some((hash, Sink { source: sink, .. })) = plan.result_hash().zip(plan.sink.as_ref()) else { return Ok(None) };
     let hash = format!("{hash:08x}");
 
     let key = |number: usize| format!("sink/{}/{}/{number}", query.id, sink.topic);
@@ -100,7 +103,7 @@ fn check_sink(context: StatementContext<'_>, choices: &dyn FileChoices, definiti
         earlier.push(hash);
     }
     if earlier.last() == Some(&hash) {
-        return Ok(());
+        return Ok(None);
     }
 
     // The rows are checked first, since another server may start the query meanwhile.
@@ -108,30 +111,35 @@ fn check_sink(context: StatementContext<'_>, choices: &dyn FileChoices, definiti
     let has_rows = definition.new_topic.is_none()
         && !topics::filled_partitions(context.platform, &sink.topic, sink.partitions)?.is_empty();
     if has_rows && !is_accepted {
+        let problem = format!(
+            "the table would mix the rows of two definitions, since {} is new or was edited, and the topic {} has records",
+            query.id, sink.topic
+        );
         if !choices.has_started(&query.id)? {
             fail!(
-                "the table would mix the rows of two definitions, since {} is new or was edited, and the topic {} has \
-                 records. To compute all rows again, set another KAFKA_TOPIC. To keep the old ones, put SET \
-                 '{OLD_ROWS_PROPERTY}' = 'true'; before the statement",
-                query.id,
-                sink.topic
+                "{problem}. To compute all rows again, set another KAFKA_TOPIC. To keep the old ones, put SET \
+                 '{OLD_ROWS_PROPERTY}' = 'true'; before the statement"
             );
         }
 
-        // Its checkpoints stop an edited query, and leave the others running. It writes no row, so its hash is not kept.
+        // It writes no row, so its hash is not kept.
         if !earlier.is_empty() {
-            return Ok(());
+            return Ok(Some(format!("{problem}: {REVERT_ADVICE}")));
         }
     }
 
     choices.choose(&key(earlier.len()), &hash)?;
-    Ok(())
+    Ok(None)
 }
 
 /// A server stores a query's layout before it starts it. So one that has started without it has the oldest.
-fn layout_of(choices: &dyn FileChoices, query: &str) -> Result<Layout> {
-    choose(choices, &format!("layout/{query}"), || {
-        Ok(if choices.has_started(query)? { Layout::oldest_of_file() } else { Layout::newest_of_file() })
+fn layout_of(platform: &dyn Platform, choices: &dyn FileChoices, query: &PersistentQuery) -> Result<Layout> {
+    choose(choices, &format!("layout/{}", query.id), || {
+        if choices.has_started(&query.id)? {
+            return Ok(Layout::oldest_of_file());
+        }
+        let checked_events = debezium::check_newest_events(&query.plan()?, platform)?;
+        Ok(Layout { checked_events, ..Layout::newest_of_file() })
     })
 }
 

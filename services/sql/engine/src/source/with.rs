@@ -7,8 +7,9 @@ use highwater_sql_syntax::ast::{Name, Properties, unit_ms};
 use highwater_sql_syntax::{Error, Result, did_you_mean, fail};
 
 use super::{ENCODINGS, Encoding, Format, KeyWindow, Part, Source};
+use crate::repairs::DELETE_PROPERTY;
 
-const PROPERTIES: [&str; 18] = [
+const PROPERTIES: [&str; 19] = [
     "KAFKA_TOPIC",
     "PARTITIONS",
     "REPLICAS",
@@ -27,6 +28,7 @@ const PROPERTIES: [&str; 18] = [
     "VALUE_SCHEMA_ID",
     "KEY_SCHEMA_FULL_NAME",
     "VALUE_SCHEMA_FULL_NAME",
+    DELETE_PROPERTY,
 ];
 
 /// A `WITH` clause of a source, by its keys in capitals.
@@ -80,8 +82,12 @@ impl<'a> With<'a> {
         if source.key.wraps {
             source.key.encoding = self.encoding(Part::Key)?.unwrap_or(source.value.encoding).without_envelope();
         }
-        source.value.wraps =
-            self.parsed("WRAP_SINGLE_VALUE", "true or false", |text| text.to_lowercase().parse().ok())?.unwrap_or(true);
+        source.value.wraps = self.flag("WRAP_SINGLE_VALUE")?.unwrap_or(true);
+
+        source.deletes_stale_rows = self.flag(DELETE_PROPERTY)?;
+        if source.deletes_stale_rows.is_some() && !source.value.encoding.is_debezium() {
+            fail!("{DELETE_PROPERTY} is only for Debezium's formats");
+        }
 
         if let Some(pattern) = self.text("TIMESTAMP_FORMAT") {
             DateFormat::new(pattern, Dialect::DateTimeFormatter, Purpose::Parse).map_err(Error::new)?;
@@ -90,6 +96,10 @@ impl<'a> With<'a> {
             self.text("TIMESTAMP").map(|name| (name.to_owned(), self.text("TIMESTAMP_FORMAT").map(str::to_owned)));
         source.window = self.window()?.or(source.window);
         Ok(())
+    }
+
+    fn flag(&self, key: &str) -> Result<Option<bool>> {
+        self.parsed(key, "true or false", |text| text.to_lowercase().parse().ok())
     }
 
     fn apply_format(&self, part: Part, format: &mut Format) -> Result<()> {

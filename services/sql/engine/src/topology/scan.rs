@@ -12,13 +12,14 @@ use std::sync::Arc;
 use highwater_serdes::{Data as _, SerdeError};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::{RawRecord, Record};
+use highwater_streams_engine::{RawRecord, Record, Repair};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
-use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, is_placeholder};
+use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, Presence, Truncation, is_placeholder};
 use crate::observer::{Stage, StepObserver};
-use crate::plan::Step;
+use crate::plan::{Layout, Step};
 use crate::records::{Reader, RecordError, check_keyless};
+use crate::repairs::DELETE_PROPERTY;
 use crate::selection::Selection;
 use crate::source::Part;
 use crate::{Services, Source};
@@ -30,6 +31,8 @@ pub(crate) struct Scanner {
     is_table: bool,
     topic: String,
     key_encoding: KeyEncoding,
+    /// See [`Layout::checked_events`].
+    checked_until_ms: i64,
     observer: StepObserver,
 }
 
@@ -38,7 +41,7 @@ impl Scanner {
     pub fn new(
         source: &Source,
         columns: &[usize],
-        key_encoding: KeyEncoding,
+        layout: &Layout,
         services: &Services,
         observer: StepObserver,
     ) -> Result<Self> {
@@ -47,37 +50,37 @@ impl Scanner {
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
         let is_debezium = source.value.encoding.is_debezium();
         let is_table = source.kind == SourceKind::Table;
-        Ok(Self { reader, is_debezium, is_table, topic: source.topic.clone(), key_encoding, observer })
+        Ok(Self {
+            reader,
+            is_debezium,
+            is_table,
+            topic: source.topic.clone(),
+            key_encoding: layout.key_encoding,
+            checked_until_ms: layout.checked_events.get(&source.topic).copied().unwrap_or(-1),
+            observer,
+        })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let read = self.read_row(partition, record)?;
-        if self.is_debezium
-            && let Some(problem) = read.value.as_ref().and_then(|row| self.problem_without_rows(record, row))
-        {
-            return Err(RecordError::new(Some(Part::Value), SerdeError::new(problem)));
+        if self.is_debezium {
+            if read.value.iter().flat_map(|row| &row.0).any(is_placeholder) {
+                return Err(RecordError::new(Some(Part::Value), SerdeError::new(NO_ROWS_KEPT)));
+            }
+            self.presence(record, read.value.as_ref())?;
         }
         Ok(read)
-    }
-
-    /// Why a query that keeps no rows cannot take one of Debezium's events. To such a query, each event is the newest.
-    fn problem_without_rows(&self, record: &RawRecord, Row(row): &Row) -> Option<String> {
-        if row.iter().any(is_placeholder) {
-            return Some(NO_ROWS_KEPT.to_owned());
-        }
-        self.reader.presence(record, row)?.renamed_column()
     }
 
     /// Decodes one of Debezium's events, for a query that keeps the table's rows.
     pub fn read_event(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Event>, RecordError> {
         if self.reader.is_truncation(record) {
-            let truncation = Event::Truncation { is_of_replacement: debezium::is_of_replacement(record) };
-            return Ok(Record::new(None, truncation, record.timestamp));
+            return Ok(Record::new(None, Event::Truncation(Truncation::of(record)), record.timestamp));
         }
         let Record { key, value: row, timestamp } = self.read_row(partition, record)?;
-        let presence = row.as_ref().and_then(|Row(row)| self.reader.presence(record, row));
+        let presence = self.presence(record, row.as_ref())?;
         Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record), presence }, timestamp))
     }
 
@@ -99,6 +102,16 @@ impl Scanner {
 
     pub fn is_debezium(&self) -> bool {
         self.is_debezium
+    }
+
+    /// The columns that an event has. Fails if it is new, and seems to have renamed one.
+    fn presence(&self, record: &RawRecord, row: Option<&Row>) -> Result<Option<Presence>, RecordError> {
+        let presence = row.and_then(|Row(row)| self.reader.presence(record, row));
+        let is_new = record.timestamp > self.checked_until_ms;
+        match presence.as_ref().filter(|_| is_new).and_then(Presence::renamed_column) {
+            Some(problem) => Err(RecordError::new(Some(Part::Value), SerdeError::new(problem))),
+            None => Ok(presence),
+        }
     }
 
     #[inline]
@@ -170,20 +183,10 @@ impl Assembly<'_> {
         }
 
         let observer = self.observer_of(step);
-        let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer)?;
+        let scanner = Scanner::new(source, columns, &self.plan.layout, self.services, observer)?;
 
-        let rows = if scanner.is_debezium && self.plan.layout.keeps_captured_rows {
-            let scanner = Arc::new(scanner);
-            let rescanner = Arc::clone(&scanner);
-            let events = self.builder.decoded(&source.topic, is_table, move |partition, record| {
-                Ok(scanner.read_event(partition, record).map_err(SerdeError::from)?)
-            });
-            events.apply_captured(
-                &format!("{name}-events"),
-                |event, previous, partitions, columns| event.change(previous, partitions, columns),
-                move |partition, record| Ok(rescanner.skipped_row(partition, record).map_err(SerdeError::from)?),
-                debezium::filled,
-            )
+        let rows = if scanner.is_debezium {
+            self.decode_events(scanner, source, &name)
         } else {
             self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
@@ -200,6 +203,42 @@ impl Assembly<'_> {
             self.builder.check_placement(&source.topic);
         }
         Ok(rows)
+    }
+
+    /// The changes that Debezium's events and the repairs of their table make.
+    fn decode_events(&self, scanner: Scanner, source: &Source, name: &str) -> Changes {
+        let is_table = source.kind == SourceKind::Table;
+        let repairs = Arc::clone(&self.services.repairs);
+        let table = source.clone();
+
+        if !self.plan.layout.keeps_captured_rows {
+            let rows = self.builder.decoded(&source.topic, is_table, move |partition, record| {
+                Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
+            });
+            rows.follow_repairs(move |position| {
+                let repair = repairs.find(&table, position)?;
+                let objection = format!(
+                    "{} was repaired, and {NO_ROWS_KEPT}. To keep its stale rows instead, declare {} again with \
+                     {DELETE_PROPERTY}=false",
+                    table.topic, table.name
+                );
+                Some(Repair { objection: Some(objection), ..repair })
+            });
+            return rows;
+        }
+
+        let scanner = Arc::new(scanner);
+        let rescanner = Arc::clone(&scanner);
+        let events = self.builder.decoded(&source.topic, is_table, move |partition, record| {
+            Ok(scanner.read_event(partition, record).map_err(SerdeError::from)?)
+        });
+        events.follow_repairs(move |position| repairs.find(&table, position));
+        events.apply_captured(
+            &format!("{name}-events"),
+            |event, previous, partitions, columns| event.change(previous, partitions, columns),
+            move |partition, record| Ok(rescanner.skipped_row(partition, record).map_err(SerdeError::from)?),
+            debezium::filled,
+        )
     }
 }
 

@@ -1,7 +1,8 @@
-//! The rows of a table that has a `TIMESTAMP` column, and keys in several partitions.
+//! The rows of a table that has keys in several partitions, if their order is not that of the record timestamps.
 //!
-//! Streams merges partitions by event time, so a key's old record can come after its new one. As in a plain SELECT, a
-//! record does not replace one from another partition that has a greater record timestamp.
+//! Streams merges partitions by event time, so with a `TIMESTAMP` column a key's old record can come after its new one.
+//! So can the deletion of a captured table's stale row. As in a plain SELECT, a record does not replace one from
+//! another partition that has a greater record timestamp.
 //!
 //! A *change* is a row, followed by its record's partition and timestamp, and by whether it is a deletion.
 

@@ -177,7 +177,7 @@ impl Reader {
         let decoder = relation.decoder(&*platform, &positions, &self.scan.restrictions, &readers.observer)?;
 
         let mut fetcher = relation.reader(&*platform, self.scan.ranges.clone())?;
-        let mut events = relation.change_events(&*platform, &positions)?;
+        let mut events = relation.change_events(&*platform, &positions, &self.scan.ranges)?;
         let mut last_offsets = BTreeMap::new();
         while !fetcher.has_ended() && !self.output.is_closed() {
             let (done_before, total_before) = fetcher.progress();

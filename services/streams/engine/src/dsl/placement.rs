@@ -23,14 +23,15 @@ impl Builder {
 }
 
 impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
-    /// Replaces each value, given the partition and the timestamp that its input record has in the topic.
+    /// Replaces each value, given the partition and the timestamp that its input record has in the topic. Without
+    /// such a record, the timestamp is 0.
     #[doc(hidden)]
     pub fn map_with_origin<W: Clone + 'static>(
         &self,
         map: impl Fn(V, i32, i64) -> W + Send + Sync + 'static,
     ) -> Stream<K, W> {
         self.then("origin", &[], move |cx, node, Record { key, value, timestamp }| {
-            let written_at = cx.origin.map_or(timestamp, |(_, record)| record.timestamp);
+            let written_at = cx.origin.map_or(0, |(_, record)| record.timestamp);
             let value = map(value, cx.partition, written_at);
             cx.forward(node, Record { key, value, timestamp })
         })

@@ -50,6 +50,8 @@ pub enum Fault {
     OutputLost,
     /// Equal keys of the topics that reach a store are in different partitions, or are too many to check.
     KeysMisplaced,
+    /// A repair of a captured table in SQL has left rows that may be stale, and cannot be deleted unasked.
+    RepairBlocked,
 }
 
 /// What lets an application continue after a [`Fault`]. Each is followed by a new start.
@@ -106,6 +108,7 @@ impl Fault {
             | Self::OutputMissing
             | Self::OutputLost
             | Self::KeysMisplaced
+            | Self::RepairBlocked
             | Self::TopicReplaced
             | Self::ClusterRestored
             | Self::TopicMisconfigured

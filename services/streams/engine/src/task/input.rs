@@ -36,6 +36,8 @@ pub(crate) struct Input {
     pub outliers: Outliers,
     /// `None` if its keys are not checked.
     pub placement: Option<Placement>,
+    /// The id of the last repair that the task has taken up.
+    pub(super) last_repair: Option<i64>,
     /// The highest timestamp that was processed since the task has started, apart from outliers, or -1.
     pub time: i64,
     /// The offset after the records that were taken, once it is known.
@@ -71,6 +73,7 @@ impl Input {
             is_head_ahead: false,
             outliers: Outliers::default(),
             placement: Placement::of(shared, topic),
+            last_repair: None,
             time: -1,
             position,
             retained: None,

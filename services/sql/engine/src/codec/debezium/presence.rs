@@ -4,7 +4,7 @@
 //! in two cases:
 //! * An earlier event of the partition had it.
 //! * The topic's newest event lacks it, and has an *undeclared* field, which may be its new name. This needs no earlier
-//!   event, which compaction may have removed.
+//!   event, which compaction may have removed. A streaming query checks that at its start, and at each later event.
 //!
 //! Other writers than Debezium omit nulls. So without a schema, the first case needs an undeclared field too.
 
@@ -24,6 +24,8 @@ use crate::records::Reader;
 use crate::source::Encoding;
 use crate::topics::{self, Edge};
 use crate::{Plan, Platform, Source};
+
+const IF_RENAMED: &str = "If it was renamed, declare both names, and read COALESCE(new, old) in a new query";
 
 /// The columns of a table on Debezium's topic.
 pub(crate) struct ColumnNames {
@@ -99,19 +101,23 @@ impl Presence {
     /// empty, and gets those that were added.
     pub fn follow(&self, earlier: &mut Vec<u8>) -> streams::Result<()> {
         earlier.resize(self.flags.len(), 0);
-        let lost = self.flags.iter().zip(earlier.iter()).position(|(has, had)| has < had);
-        if let Some(at) = lost.filter(|_| self.has_schema || self.undeclared.is_some()) {
-            return Err(streams::Error::record(format_args!(
-                "it no longer has the field {}. Declare its new name and send the rows again with a snapshot, or do not \
-                 read the column",
-                self.names.used[at]
-            )));
+
+        // A query that reads both names of a column loses nothing.
+        let changes = || self.flags.iter().zip(earlier.iter());
+        let gained = changes().filter(|(has, had)| has > had).count();
+        if gained > 0 && gained >= changes().filter(|(has, had)| has < had).count() {
+            earlier.clone_from(&self.flags);
+            return Ok(());
         }
 
-        for (had, has) in earlier.iter_mut().zip(&self.flags) {
-            *had |= has;
+        let lost = changes().position(|(has, had)| has < had);
+        match lost.filter(|_| self.has_schema || self.undeclared.is_some()) {
+            Some(at) => Err(streams::Error::record(format_args!(
+                "it no longer has the field {}. If the column was dropped, create the query again without it. {IF_RENAMED}",
+                self.names.used[at]
+            ))),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// The error for the newest event of a topic, if it seems to have a column under another name.
@@ -119,8 +125,8 @@ impl Presence {
         let undeclared = self.undeclared.as_ref()?;
         let missing = &self.names.used[self.flags.iter().position(|has| *has == 0)?];
         Some(format!(
-            "it lacks the field {missing}, and has the undeclared field {undeclared:.60}. If the column was renamed, \
-             declare its new name. If it has yet to be added, declare all fields of the event too"
+            "it lacks the field {missing}, and has the undeclared field {undeclared:.60}. If the column has yet to \
+             be added, declare all fields of the event. {IF_RENAMED}"
         ))
     }
 }
@@ -131,20 +137,22 @@ impl LastEvents {
     }
 
     /// Fails if the newest event seems to have a column under another name. Of several that are as new, all must.
-    pub fn check(&self, topic: &str) -> Result<()> {
+    /// Otherwise returns its timestamp.
+    pub fn check(&self, topic: &str) -> Result<Option<i64>> {
         let newest =
             self.0.iter().max_by_key(|(_, (timestamp, _, presence))| (timestamp, presence.undeclared.is_none()));
-        if let Some((partition, (_, offset, presence))) = newest
-            && let Some(problem) = presence.renamed_column()
-        {
+        let Some((partition, (timestamp, offset, presence))) = newest else { return Ok(None) };
+        if let Some(problem) = presence.renamed_column() {
             fail!("offset {offset} of {topic}-{partition}: {problem}");
         }
-        Ok(())
+        Ok(Some(*timestamp))
     }
 }
 
-/// Fails if a query that is about to start would read NULL in a renamed column.
-pub(crate) fn check_newest_events(plan: &Plan, platform: &dyn Platform) -> Result<()> {
+/// Fails if a query that is about to start would read NULL in a renamed column. Otherwise returns
+/// [`Layout::checked_events`](crate::plan::Layout::checked_events).
+pub(crate) fn check_newest_events(plan: &Plan, platform: &dyn Platform) -> Result<BTreeMap<String, i64>> {
+    let mut checked = BTreeMap::new();
     let sources = plan.root.sources();
     for source in sources.into_iter().filter(|source| source.value.encoding == Encoding::DebeziumJson) {
         let topic = &source.topic;
@@ -158,7 +166,7 @@ pub(crate) fn check_newest_events(plan: &Plan, platform: &dyn Platform) -> Resul
                 last_events.insert(partition, &record, presence);
             }
         }
-        last_events.check(topic)?;
+        checked.extend(last_events.check(topic)?.map(|timestamp| (topic.clone(), timestamp)));
     }
-    Ok(())
+    Ok(checked)
 }

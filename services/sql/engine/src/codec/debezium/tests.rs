@@ -197,16 +197,66 @@ fn a_column_that_a_schema_drops_stops_the_queries_and_one_that_it_adds_does_not(
         json!({"schema": {"type": "struct", "fields": [after]}, "payload": {"op": "c", "after": {name: 5}}})
     };
     let mut fixture = with_table(Venue::Interactive, "INT", 2);
-    send(&fixture, 0, Some(1), &with_column("other"), None);
+    send(&fixture, 0, Some(1), &with_column("id"), None);
     send(&fixture, 0, Some(1), &with_column("v"), None);
     // Another partition may still be at the older schema.
-    send(&fixture, 1, Some(2), &with_column("other"), None);
+    send(&fixture, 1, Some(2), &with_column("id"), None);
     assert_eq!(fixture.rows("SELECT * FROM copy ORDER BY id;"), ["1|null|5", "2|null|null"]);
     assert_eq!(fixture.rows("SELECT v FROM t ORDER BY id;"), ["5", "null"]);
 
-    send(&fixture, 0, Some(3), &with_column("amount"), None);
-    assert_all_stop(&mut fixture, "the field V");
+    send(&fixture, 0, Some(3), &with_column("id"), None);
+    assert_all_stop(&mut fixture, "no longer has the field V");
     assert_eq!(fixture.rows("SELECT n FROM t;").len(), 3);
+}
+
+#[test]
+fn a_query_that_reads_both_names_of_a_renamed_column_continues() {
+    let mut fixture = Fixture::default();
+    fixture.run(
+        "CREATE TABLE t (id INT PRIMARY KEY, old INT, new INT) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1);
+         CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT id, COALESCE(new, old) AS v FROM t;",
+    );
+    for (id, name) in [(1, "old"), (2, "new"), (3, "new")] {
+        let after = json!({"field": "after", "type": "struct", "fields": [{"field": name, "type": "int32"}]});
+        let payload = json!({"op": "c", "after": {name: 5}});
+        send(
+            &fixture,
+            0,
+            Some(id),
+            &json!({"schema": {"type": "struct", "fields": [after]}, "payload": payload}),
+            None,
+        );
+    }
+    assert_eq!(fixture.rows("SELECT * FROM copy ORDER BY id;"), ["1|5", "2|5", "3|5"]);
+}
+
+/// Regression: a running query read NULL in a partition that had no event with the old name.
+#[test]
+fn a_renamed_column_stops_the_queries_in_any_partition() {
+    let mut fixture = with_table(Venue::Interactive, "INT", 2);
+    send(&fixture, 0, Some(1), &update(0, 5), None);
+    send(&fixture, 1, Some(2), &json!({"op": "c", "after": {"n": 0, "amount": 6}, "ts_ms": 1}), None);
+    assert_all_stop(&mut fixture, "lacks the field V");
+}
+
+/// Regression: rows were merged after a column of their key was renamed or added.
+#[test]
+fn a_key_with_other_fields_than_the_primary_key_stops_the_queries() {
+    let fields = ["a", "c"].map(|field| json!({"field": field, "type": "int32"}));
+    let with_schema = json!({"schema": {"type": "struct", "fields": fields}, "payload": {"a": 1, "c": 3}});
+    for key in [json!({"a": 1, "c": 3}), json!({"a": 1, "b": 1, "c": 3}), json!({"a": 1}), with_schema] {
+        let mut fixture = Fixture::default();
+        fixture.run(
+            "CREATE TABLE t (a INT PRIMARY KEY, b INT PRIMARY KEY, v INT) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1);
+             CREATE TABLE copy WITH (FORMAT='JSON') AS SELECT * FROM t;",
+        );
+        let event = br#"{"op": "c", "after": {"v": 1}}"#;
+        fixture.produce("T", 0, Some(r#"{"a": 1, "b": null}"#), Some(event));
+        assert_eq!(fixture.rows("SELECT * FROM copy;"), ["1|null|1"]);
+
+        fixture.produce("T", 0, Some(&key.to_string()), Some(event));
+        assert_all_stop(&mut fixture, "declare exactly these as PRIMARY KEY");
+    }
 }
 
 /// Regression: without schemas, a renamed column became NULL.

@@ -129,6 +129,10 @@ impl Platform for Live {
         self.fixture.sandbox.topics(only)
     }
 
+    fn topic_id(&self, _: &str) -> Result<u128> {
+        Ok(0)
+    }
+
     fn validate_topic(&self, topic: &NewTopic) -> Result<()> {
         self.fixture.sandbox.validate_topic(topic)
     }

@@ -1,0 +1,156 @@
+//! The repairs of captured tables, from the notices that Connect's workers write.
+//!
+//! After a `TRUNCATE` or a migration, capture sends a table's rows again. A notice then says where those records begin and
+//! end in each partition. A row whose last event precedes them is *stale*, and is deleted by a reader that has reached
+//! their end.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use highwater_client_machine::Position;
+use highwater_sql_syntax::{ErrorKind, Result};
+use highwater_streams_engine::{RawRecord, Repair, SourcePosition};
+use highwater_wire::Uuid;
+use serde::Deserialize;
+
+use crate::{Platform, Polled, Source};
+
+/// The compacted topic of notices. The key of one is its table's topic.
+pub(crate) const NOTICES_TOPIC: &str = "__connect-repairs";
+/// The property of a table that decides about its stale rows.
+pub(crate) const DELETE_PROPERTY: &str = "DELETE_STALE_ROWS";
+/// How long a denied read is not repeated, since the brokers audit each.
+const DENIED_MS: i64 = 60_000;
+
+/// The notices that a process has read.
+#[derive(Default)]
+pub struct Repairs {
+    /// By topic: its last notice, after the one before it for readers that have yet to reach the last.
+    notices: Mutex<BTreeMap<String, Vec<Notice>>>,
+    /// Locked during a read.
+    cursor: Mutex<Cursor>,
+}
+
+#[derive(Deserialize)]
+struct Notice {
+    id: i64,
+    topic_id: String,
+    /// An offset for each partition. One that was added later has no stale rows.
+    begins: Vec<i64>,
+    ends: Vec<i64>,
+    /// Why a row that was not sent again may still be wanted.
+    doubt: Option<String>,
+}
+
+/// How far the notices are read.
+#[derive(Default)]
+struct Cursor {
+    topic_id: u128,
+    next_offset: i64,
+    denied_until_ms: i64,
+}
+
+impl Repairs {
+    /// Reads the new notices, with the server's permissions if there is one. Returns false if those lack `Read`.
+    ///
+    /// # Errors
+    /// The brokers are unavailable.
+    pub fn refresh(&self, platform: &dyn Platform) -> Result<bool> {
+        let platform = platform.server().map_or(platform, |server| server);
+        let now_ms = platform.services().environment.now_ms();
+        let mut cursor = lock(&self.cursor);
+        if now_ms < cursor.denied_until_ms {
+            return Ok(false);
+        }
+
+        match self.read(platform, &mut cursor) {
+            Err(error) if error.kind == ErrorKind::Denied => {
+                cursor.denied_until_ms = now_ms + DENIED_MS;
+                Ok(false)
+            }
+            outcome => outcome.map(|()| true),
+        }
+    }
+
+    /// The last repair of a table that a reader has passed in its partition, if that can have stale rows.
+    pub(crate) fn find(&self, table: &Source, position: SourcePosition) -> Option<Repair> {
+        let partition = usize::try_from(position.partition).ok()?;
+        let is_passed = |notice: &&Notice| {
+            notice.topic_id.parse().is_ok_and(|id: Uuid| id.0 == position.topic_id)
+                && notice.ends.get(partition).is_some_and(|end| *end <= position.next_offset)
+        };
+
+        let notices = lock(&self.notices);
+        let notice = notices.get(&table.topic)?.iter().rfind(is_passed)?;
+        let begin = notice.begins.get(partition).copied().filter(|begin| *begin > 0)?;
+
+        let objection = match table.deletes_stale_rows {
+            Some(false) => return None,
+            Some(true) => None,
+            None => notice.doubt.as_ref().map(|doubt| objection(table, doubt)),
+        };
+        Some(Repair { id: notice.id, begin, objection })
+    }
+
+    /// The ids of a topic's last repairs.
+    pub(crate) fn ids(&self, topic: &str) -> Vec<i64> {
+        lock(&self.notices).get(topic).into_iter().flatten().map(|notice| notice.id).collect()
+    }
+
+    /// Takes a record of [`NOTICES_TOPIC`], which also has the receipts of Connect's sinks.
+    pub(crate) fn add(&self, record: &RawRecord) {
+        let Some(topic) = record.key.as_deref().and_then(|key| str::from_utf8(key).ok()) else { return };
+        let Ok(notice) = serde_json::from_slice(record.value.as_deref().unwrap_or_default()) else { return };
+
+        let mut notices = lock(&self.notices);
+        let own = notices.entry(topic.to_owned()).or_default();
+        own.push(notice);
+        own.drain(..own.len().saturating_sub(2));
+    }
+
+    fn read(&self, platform: &dyn Platform, cursor: &mut Cursor) -> Result<()> {
+        if platform.topics(Some(NOTICES_TOPIC))?.is_empty() {
+            return Ok(());
+        }
+        let topic_id = platform.topic_id(NOTICES_TOPIC)?;
+        let end = platform.offsets(NOTICES_TOPIC, &[0], Position::Latest)?[0];
+        if cursor.topic_id != topic_id || cursor.next_offset > end {
+            *cursor = Cursor { topic_id, ..Cursor::default() };
+        }
+        if cursor.next_offset == end {
+            return Ok(());
+        }
+
+        let start = platform.offsets(NOTICES_TOPIC, &[0], Position::Earliest)?[0];
+        cursor.next_offset = cursor.next_offset.max(start);
+        let mut feed = platform.consume(&[(NOTICES_TOPIC, 0, cursor.next_offset)])?;
+        while cursor.next_offset < end {
+            match feed.poll()? {
+                Polled::Records(_, records, next_offset) => {
+                    for record in &records {
+                        self.add(record);
+                    }
+                    cursor.next_offset = next_offset;
+                }
+                Polled::Idle => {}
+                Polled::End => break,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn objection(table: &Source, doubt: &str) -> String {
+    format!(
+        "a repair of {} has not sent some of its rows again, but {doubt:.200}. Declare {} again with \
+         {DELETE_PROPERTY}=true to delete them, or false to keep them",
+        table.topic, table.name
+    )
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,46 @@
+//! Reads the notices of Connect's repairs for the persistent queries, which must not wait for the brokers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_program::terminal::sanitize::one_line;
+use highwater_sql_engine::Catalog;
+use slog::{Logger, warn};
+use tokio::sync::watch;
+
+use super::Local;
+use crate::brokers::{Brokers, Context};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const DENIED: &str = "the server lacks Read on the topic __connect-repairs";
+
+/// Starts a thread that ends with the server.
+pub(super) fn watch(
+    context: &Arc<Context>,
+    catalog: watch::Receiver<Option<Arc<Catalog>>>,
+    stop: watch::Receiver<bool>,
+    log: &Logger,
+) -> std::io::Result<()> {
+    let context = Arc::clone(context);
+    let log = log.clone();
+
+    let keep_reading = move || {
+        let brokers = Brokers::new(&context, Arc::new(Local::default()), context.own.clone());
+        let mut has_failed = false;
+        while !*stop.borrow() {
+            let is_needed = catalog.borrow().as_ref().is_some_and(|catalog| catalog.has_captured_tables());
+            let problem = match is_needed.then(|| context.services.repairs.refresh(&brokers)) {
+                None | Some(Ok(true)) => None,
+                Some(Ok(false)) => Some(DENIED.to_owned()),
+                Some(Err(error)) => Some(error.message),
+            };
+
+            if let Some(problem) = problem.as_ref().filter(|_| !has_failed) {
+                warn!(log, "cannot read the repairs of captured tables: {}", one_line(problem));
+            }
+            has_failed = problem.is_some();
+            std::thread::sleep(INTERVAL);
+        }
+    };
+    std::thread::Builder::new().name("repairs".to_owned()).spawn(keep_reading).map(drop)
+}

@@ -1,0 +1,67 @@
+//! Applies the repairs of captured tables, which delete the rows that their source has not sent again.
+//!
+//! No record of the topic announces a repair, so a task asks for them now and then. It may apply one at any time after
+//! it has read the repair's records, and any number of times. So an interrupted sweep simply starts over.
+
+use super::Task;
+use crate::context::{Context, Shared};
+use crate::dsl::{Repair, SourcePosition};
+use crate::{Error, Fault, Remedy, Result};
+
+/// A pass over the rows of one input.
+pub(super) struct Sweep {
+    input: usize,
+    repair: Repair,
+    /// The key at which it continues.
+    from: Option<Vec<u8>>,
+}
+
+impl Task {
+    /// Starts a sweep if one of its inputs has a new repair.
+    pub fn review_repairs(&mut self, Shared { graph, layout, .. }: Shared<'_>) {
+        if self.sweep.is_some() {
+            return;
+        }
+
+        for (index, input) in self.inputs.iter_mut().enumerate() {
+            let Some(find) = input.source.and_then(|source| graph.source(source).find_repair.as_ref()) else {
+                continue;
+            };
+            let position = SourcePosition {
+                topic_id: layout.ids[input.topic],
+                partition: self.id.partition,
+                next_offset: input.next_offset(),
+            };
+
+            if let Some(repair) = find(position).filter(|repair| input.last_repair != Some(repair.id)) {
+                input.last_repair = Some(repair.id);
+                self.sweep = Some(Sweep { input: index, repair, from: None });
+                return;
+            }
+        }
+    }
+
+    /// Deletes the next stale rows.
+    pub(super) fn continue_sweep(&mut self, cx: &mut Context<'_>) -> Result<()> {
+        let mut sweep = self.sweep.take().expect("a sweep has begun");
+        let source = cx.shared.graph.source(self.inputs[sweep.input].source.expect("only a source has repairs"));
+        let Some(delete_stale) = &source.delete_stale else {
+            // Without stored rows, any might be stale.
+            return sweep.repair.check_consent();
+        };
+
+        sweep.from = delete_stale(cx, &sweep.repair, sweep.from.as_deref())?;
+        self.has_backlog |= cx.has_backlog;
+        self.has_advanced = true;
+        self.sweep = sweep.from.is_some().then_some(sweep);
+        Ok(())
+    }
+}
+
+impl Repair {
+    /// Fails if it has an objection to deleting rows.
+    pub(crate) fn check_consent(&self) -> Result<()> {
+        let Some(objection) = &self.objection else { return Ok(()) };
+        Err(Error::diagnosed(Fault::RepairBlocked, Remedy::Restart, objection.clone()))
+    }
+}
