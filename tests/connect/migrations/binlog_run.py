@@ -6,17 +6,17 @@ from datetime import UTC, datetime
 import psycopg
 import pymysql
 from binlog_scenario import BinlogScenario, listed
-from databases import Binlog
 from maintenance import TABLES, BinlogMaintenance
 from replication import Run, first_difference
 from servers import PgBouncer, Worker
 
 
 class BinlogRun(Run):
-    def __init__(self, source: str, database: Binlog, pooler: PgBouncer, worker: Worker, seed: int) -> None:
-        super().__init__(source, seed, f"app{seed}", ["t"], pooler, worker)
+    def __init__(self, server, seed: int, pooler: PgBouncer, worker: Worker) -> None:
+        super().__init__(server, seed, f"app{seed}", ["t"], pooler, worker)
+        database = server.primary
         self.scenario = BinlogScenario(seed)
-        self.maintenance = BinlogMaintenance(seed, source == "mariadb")
+        self.maintenance = BinlogMaintenance(seed, server.name == "mariadb")
         self.capture_keys |= database.capture(self.name) | {
             "database.include.list": self.schema, "database.user": self.name, "database.ssl.mode": "disabled",
             "cascade.handling.mode": "repair",
@@ -25,7 +25,10 @@ class BinlogRun(Run):
         database.sql(f"CREATE DATABASE {self.schema}")
         database.sql(f"CREATE USER {self.name}@'127.0.0.1' IDENTIFIED BY 'secret'")
         database.sql(f"GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {self.name}@'127.0.0.1'")
-        self.source = database.connect(database=self.schema, init_command="SET time_zone = '+00:00'")
+        self.reconnect()
+
+    def reconnect(self) -> None:
+        self.source = self.server.primary.connect(database=self.schema, init_command="SET time_zone = '+00:00'")
 
     def start(self) -> None:
         self.execute("; ".join([*self.scenario.setup, self.maintenance.setup()]))
@@ -61,7 +64,7 @@ class BinlogRun(Run):
 
     def close(self) -> None:
         self.delete_connectors()
-        self.query(f"DROP DATABASE {self.schema}")
+        self.server.primary.sql(f"DROP DATABASE {self.schema}")
         self.source.close()
         self.replica.close()
 

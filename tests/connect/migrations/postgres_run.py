@@ -5,27 +5,49 @@ from harness import wait_for
 from maintenance import TABLES, PostgresMaintenance
 from replication import Run, first_difference
 from scenario import PARTITIONS_MAX, Scenario
-from servers import PgBouncer, Postgres, Worker
+from servers import PgBouncer, Worker
 from values import DEFINITIONS, comparable
 
 RELATIONS = ["t", "p", *(f"p{index}" for index in range(PARTITIONS_MAX))]
 
 
 class PostgresRun(Run):
-    def __init__(self, seed: int, postgres: Postgres, pooler: PgBouncer, worker: Worker) -> None:
-        super().__init__("postgres", seed, "public", RELATIONS, pooler, worker)
+    def __init__(self, server, seed: int, pooler: PgBouncer, worker: Worker) -> None:
+        super().__init__(server, seed, "public", RELATIONS, pooler, worker)
+        postgres = server.primary
         self.scenario = Scenario(seed)
         self.maintenance = PostgresMaintenance(seed, self.scenario.is_via_root)
         tables = ["t", "p" if self.scenario.is_via_root else r"p\d?", *TABLES]
         self.capture_keys |= postgres.capture(self.name) | {
-            "database.dbname": self.name, "slot.name": self.name,
+            "database.dbname": self.name, "slot.name": self.name, "slot.failover": server.syncs_slots,
             "table.include.list": rf"public\.({'|'.join(tables)})",
             "publish.via.partition.root": self.scenario.is_via_root}
         if seed % 4 == 2:
             self.capture_keys["snapshot.mode"] = "when_needed"
 
         postgres.sql(f"CREATE DATABASE {self.name}")
-        self.source = pooler.connect(self.name)
+        self.reconnect()
+
+    def reconnect(self) -> None:
+        self.source = self.server.pooler.connect(self.name)
+
+    def follow_failover(self) -> None:
+        self.was_interrupted = True
+        super().follow_failover()
+
+    def work_until_kill(self) -> None:
+        super().work_until_kill()
+        if self.seed % 10 == 5:
+            self.was_interrupted = True
+            self.execute("DROP PUBLICATION dbz_publication")
+
+    def follow_advice(self) -> None:
+        """The connector leaves a publication's name to whoever has dropped it."""
+        for task in self.worker.status(self.name).get("tasks", []):
+            _, _, statement = task.get("trace", "").partition("run: ")
+            if statement.startswith("CREATE PUBLICATION") and not self.has_needed_operator:
+                self.has_needed_operator = True
+                self.execute(statement)
 
     def start(self) -> None:
         self.execute("; ".join([DEFINITIONS, *self.scenario.setup, self.maintenance.setup()]))
@@ -59,8 +81,8 @@ class PostgresRun(Run):
 
     def close(self) -> None:
         self.delete_connectors()
-        active = "SELECT 1 FROM pg_replication_slots WHERE active AND database = current_database()"
-        wait_for("idle slot", lambda: not self.source.execute(active).fetchall())
+        active = "SELECT 1 FROM pg_replication_slots WHERE active AND database = %s"
+        wait_for("idle slot", lambda: not self.server.primary.sql(active, [self.name]))
         self.source.close()
-        self.replica.execute(f"DROP DATABASE {self.name} WITH (FORCE)")
+        self.server.primary.sql(f"DROP DATABASE {self.name} WITH (FORCE)")
         self.replica.close()

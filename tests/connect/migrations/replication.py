@@ -16,13 +16,13 @@ from servers import PgBouncer, Worker
 
 
 class Run:
-    """A subclass has a `scenario`, a `maintenance`, and `start`, `execute`, `query`, `disconnect`,
+    """A subclass has a `scenario`, a `maintenance`, and `start`, `execute`, `query`, `disconnect`, `reconnect`,
     `difference` and `close`."""
 
-    def __init__(self, source: str, seed: int, schema: str, tables: list[str], pooler: PgBouncer,
+    def __init__(self, server, seed: int, schema: str, tables: list[str], pooler: PgBouncer,
                  worker: Worker) -> None:
         self.schema = schema
-        self.source_name = source
+        self.server = server
         self.seed = seed
         self.worker = worker
         self.faults = Random(f"faults {seed}")
@@ -30,6 +30,8 @@ class Run:
         self.history: list[str] = []
         self.has_failed = False
         self.has_needed_operator = False
+        # Whether changes were lost with a slot or a publication. A repair restores only the rows.
+        self.was_interrupted = False
         # The rows that have passed through the outbox during the snapshot, once the task was running.
         self.early_events: list[int] = []
         self.capture_keys = {
@@ -39,7 +41,7 @@ class Run:
         if seed % 3 == 0:
             self.capture_keys["skipped.operations"] = "none"
 
-        self.name = f"{source}_{seed}"
+        self.name = f"{server.name}_{seed}"
         self.sink = f"{self.name}-out"
         partitions = dict.fromkeys([*tables, *TABLES], 1) | {"entries": 3, "children": 2}
         self.topics = {f"{self.name}.{schema}.{table}": number for table, number in partitions.items()}
@@ -64,7 +66,7 @@ class Run:
         except (AssertionError, TimeoutError, psycopg.Error, pymysql.Error) as error:
             self.has_failed = True
             statuses = [str(self.worker.status(name)) for name in (self.name, self.sink)]
-            replay = f"replay with: tests/run connect-migrations 1 {self.seed} {self.source_name}"
+            replay = f"replay with: tests/run connect-migrations 1 {self.seed} {self.server.name}"
             print("\n".join([*self.history, *statuses, f"seed {self.seed} FAILED: {error}", replay]), flush=True)
 
     def start_connectors(self) -> None:
@@ -89,6 +91,13 @@ class Run:
 
     def work_until_kill(self) -> None:
         self.work(self.steps_before_kill)
+
+    def follow_failover(self) -> None:
+        """The new port stands for a name that now leads to the standby."""
+        self.history.append("-- failover")
+        self.reconnect()
+        self.capture_keys["database.port"] = self.server.primary.port
+        self.worker.put(self.name, self.capture_keys)
 
     def finish(self) -> None:
         self.work(STEPS - self.steps_before_kill)
@@ -143,11 +152,13 @@ class Run:
         return bool(self.replica.execute(f"SELECT 1 FROM {self.name}.accounts WHERE n = -1").fetchall())
 
     def warnings(self, connector: str) -> list[dict]:
-        """Those that concern the replica, and not other readers of its topics."""
+        """Those that concern the replica, and not other readers, who may need single changes or the primary key."""
         status = self.worker.status(connector)
         jobs = [status.get("connector", {}), *status.get("tasks", [])]
         active = [warning for job in jobs for warning in job.get("warnings", [])]
-        return [warning for warning in active if not warning["subject"].startswith("other readers")]
+        of_others = ("other readers", *[self.name] * self.was_interrupted)
+        return [warning for warning in active if not warning["subject"].startswith(of_others)
+                and "an index that is not its primary key" not in warning["message"]]
 
     def offsets(self) -> list[dict]:
         return [entry["offset"] for entry in self.worker.call("GET", f"/connectors/{self.name}/offsets")["offsets"]]
@@ -171,7 +182,8 @@ class Run:
         events = [json.loads(value)["payload"] for value in values[f"{self.name}.{self.schema}.outbox"]]
         inserted = Counter(event["after"]["id"] for event in events if event["after"])
         expected = [*self.early_events, *range(FIRST_NUMBER + 1, self.maintenance.last_number + 1)]
-        wrong = {number: inserted[number] for number in expected if inserted[number] != 1}
+        allowed = (0, 1) if self.was_interrupted else (1,)
+        wrong = {number: inserted[number] for number in expected if inserted[number] not in allowed}
         assert not wrong, f"rows of the outbox, and how often they were sent: {wrong}"
 
     def delete_connectors(self) -> None:
