@@ -22,6 +22,10 @@ use crate::json_schema::ConnectCodec;
 use crate::model::{Codec, CodecError, Schema, Value};
 use crate::{ParsedSchema, SchemaType, avro, json_schema, protobuf};
 
+/// The error for [`Options::rejects_nanos`].
+pub(crate) const BELOW_MILLISECOND: &str = "the time has digits below a millisecond, which Connect's types cannot hold. \
+    To drop them, set truncate.timestamps=true on the converter";
+
 /// How schemas are printed and values converted. The default changes no value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options {
@@ -37,6 +41,8 @@ pub struct Options {
     pub wraps_optionals: bool,
     /// Protobuf: whether the field for a oneof has just its name, without its index.
     pub omits_oneof_index: bool,
+    /// Protobuf: whether a time with digits below a millisecond is an error. Otherwise they are cut off.
+    pub rejects_nanos: bool,
     /// JSON Schema: whether objects have `"additionalProperties": false`.
     pub closes_objects: bool,
     /// JSON Schema: whether every payload is validated.
@@ -94,6 +100,7 @@ impl Encoding {
             replaces_null_with_default: options.replaces_null_with_default,
             replaces_required_null: options.replaces_required_null,
             empties_null_collections: target.kind() == SchemaType::Protobuf,
+            rejects_nanos: false,
         };
         Ok(Self { projection: Projection::new(schema, codec.schema(), rules), target, codec })
     }
@@ -120,7 +127,8 @@ impl Decoding {
             ParsedSchema::Protobuf(source) => protobuf::to_connect(source, codec.schema(), options)?,
         };
         let schema = Arc::new(view::lower(codec.schema(), annotated, options)?);
-        Ok(Self { projection: Projection::new(codec.schema(), &schema, Rules::default()), schema, codec })
+        let rules = Rules { rejects_nanos: options.rejects_nanos, ..Rules::default() };
+        Ok(Self { projection: Projection::new(codec.schema(), &schema, rules), schema, codec })
     }
 
     /// The schema of the values. It has no enum and no union.
@@ -148,6 +156,7 @@ impl Decoding {
 fn codec(schema: &ParsedSchema, message_indexes: &[usize], options: Options) -> Result<Box<dyn Codec>, CodecError> {
     match schema {
         ParsedSchema::Json(schema) => Ok(Box::new(ConnectCodec::new(schema, options.validates)?)),
+        ParsedSchema::Protobuf(schema) if options.rejects_nanos => Ok(Box::new(schema.strict_codec(message_indexes)?)),
         ParsedSchema::Avro(_) | ParsedSchema::Protobuf(_) => schema.codec(message_indexes),
     }
 }

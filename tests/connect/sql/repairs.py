@@ -354,6 +354,17 @@ def a_value_that_its_column_cannot_hold_is_an_error_of_its_record(it: Setting) -
     it.expect("SELECT s FROM limits", [("last",)])
 
 
+def a_column_rounds_only_on_request(it: Setting) -> None:
+    """The sink rounded, with a warning."""
+    it.sql("CREATE TABLE fees (id int PRIMARY KEY, fee numeric(5, 2))")
+    it.write("fees", [({"id": 1}, {"fee": 0.25}), ({"id": 2}, {"fee": 0.126})])
+    it.sink("fees", UPSERT | SCHEMALESS)
+    it.expect_failure("fees", "rounding.enabled=true")
+
+    it.sink("fees", UPSERT | SCHEMALESS | {"rounding.enabled": True})
+    it.expect("SELECT count(*) FROM fees WHERE fee IN (0.25, 0.13)", [(2,)])
+
+
 CHECKS = [
     a_repair_follows_truncations_and_migrations_by_itself,
     a_repair_never_lacks_a_row_despite_writes_and_kills,
@@ -367,4 +378,5 @@ CHECKS = [
     a_truncation_does_not_silently_empty_a_shared_table,
     a_repair_names_the_table_that_its_user_may_not_create,
     a_value_that_its_column_cannot_hold_is_an_error_of_its_record,
+    a_column_rounds_only_on_request,
 ]

@@ -19,6 +19,7 @@ pub(super) struct Rules {
     pub replaces_required_null: bool,
     /// Protobuf has no null for a repeated field.
     pub empties_null_collections: bool,
+    pub rejects_nanos: bool,
 }
 
 #[derive(Debug)]
@@ -182,6 +183,9 @@ impl Projection {
                 days.and_then(|days| days.try_into().ok()).map(Value::Date).ok_or_else(invalid)
             }
             (TIME_MESSAGE, Kind::Time, &[Value::Int32(h), Value::Int32(m), Value::Int32(s), Value::Int32(nanos)]) => {
+                if self.rules.rejects_nanos && nanos % 1_000_000 != 0 {
+                    return Err(CodecError::new(super::BELOW_MILLISECOND));
+                }
                 let ms = ((i64::from(h) * 60 + i64::from(m)) * 60 + i64::from(s)) * 1000 + i64::from(nanos / 1_000_000);
                 (0..=DAY_MS).contains(&ms).then_some(Value::Time(ms as i32)).ok_or_else(invalid)
             }

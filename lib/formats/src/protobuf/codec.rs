@@ -14,6 +14,7 @@ use prost_reflect::prost_types::field_descriptor_proto::Type as FieldType;
 use prost_reflect::{FieldDescriptor, MessageDescriptor};
 
 pub(crate) use self::json::JsonMapping;
+use self::logical::Logical;
 use super::{Schema, qualify};
 use crate::avro::FieldAliases;
 use crate::model::{self, Codec, CodecError, Value};
@@ -29,14 +30,22 @@ pub struct MessageCodec {
 impl Schema {
     /// The codec of the message at these indexes: that of a top-level message, then those of nested ones.
     pub fn codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
-        let (schema, messages) = plan::compile(&self.message(indexes)?, false);
-        Ok(MessageCodec { schema, messages })
+        self.codec_with(indexes, Logical::Timestamp)
+    }
+
+    /// Like [`codec`](Self::codec), but it rejects a timestamp that it would cut to milliseconds.
+    pub(crate) fn strict_codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
+        self.codec_with(indexes, Logical::WholeTimestamp)
     }
 
     /// Like [`codec`](Self::codec), but a timestamp is a string in ISO 8601, which keeps its nanoseconds. Its
     /// type has the name `google.protobuf.Timestamp`.
     pub fn exact_codec(&self, indexes: &[usize]) -> Result<MessageCodec, CodecError> {
-        let (schema, messages) = plan::compile(&self.message(indexes)?, true);
+        self.codec_with(indexes, Logical::TimestampText)
+    }
+
+    fn codec_with(&self, indexes: &[usize], timestamp: Logical) -> Result<MessageCodec, CodecError> {
+        let (schema, messages) = plan::compile(&self.message(indexes)?, timestamp);
         Ok(MessageCodec { schema, messages })
     }
 

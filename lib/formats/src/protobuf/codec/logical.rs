@@ -3,13 +3,17 @@
 use highwater_calendar::iso;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
+use crate::connect::BELOW_MILLISECOND;
 use crate::model::{self, CodecError, Decimal, Value};
 use crate::protobuf::edition::Features;
 use crate::protobuf::to_connect::params;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Logical {
+    #[default]
     Timestamp,
+    /// A timestamp that must be a whole number of milliseconds.
+    WholeTimestamp,
     /// A timestamp as a string in ISO 8601.
     TimestampText,
     Decimal,
@@ -44,17 +48,20 @@ impl Logical {
     pub(super) fn value(self, mut fields: Vec<Value>) -> Result<Value, CodecError> {
         match (self, fields.as_slice()) {
             (
-                Self::Timestamp | Self::TimestampText,
+                Self::Timestamp | Self::WholeTimestamp | Self::TimestampText,
                 &[Value::Int64(seconds), Value::Int32(nanos @ 0..1_000_000_000)],
             ) => {
                 let millis = i64::try_from(i128::from(seconds) * 1000 + i128::from(nanos / 1_000_000));
                 let millis = millis.map_err(|_| CodecError::new("the timestamp is out of range"))?;
-                if self == Self::Timestamp {
+                if self == Self::WholeTimestamp && nanos % 1_000_000 != 0 {
+                    return Err(CodecError::new(BELOW_MILLISECOND));
+                }
+                if self != Self::TimestampText {
                     return Ok(Value::Timestamp(millis));
                 }
                 Ok(Value::String(iso::with_nanos(iso::print_timestamp(millis), (nanos % 1_000_000).into())))
             }
-            (Self::Timestamp | Self::TimestampText, _) => {
+            (Self::Timestamp | Self::WholeTimestamp | Self::TimestampText, _) => {
                 Err(CodecError::new("the nanoseconds of the timestamp are out of range"))
             }
             (Self::Decimal, [Value::Bytes(unscaled), _, Value::Int32(scale)]) => {
@@ -68,7 +75,7 @@ impl Logical {
     /// The fields of the message that stands for `value`.
     pub(super) fn fields(self, value: &Value) -> Result<Vec<Value>, CodecError> {
         match (self, value) {
-            (Self::Timestamp, Value::Timestamp(millis)) => Ok(timestamp_fields(*millis, 0)),
+            (Self::Timestamp | Self::WholeTimestamp, Value::Timestamp(millis)) => Ok(timestamp_fields(*millis, 0)),
             (Self::TimestampText, Value::String(text)) => {
                 let mismatch = || CodecError::mismatch("timestamp", value);
                 let (whole, nanos) = iso::split_nanos(text).ok_or_else(mismatch)?;
@@ -79,7 +86,9 @@ impl Logical {
                 Ok(vec![unscaled, Value::Int64(decimal.precision().into()), Value::Int32(decimal.scale())])
             }
             (Self::Wrapper, _) => Ok(vec![value.clone()]),
-            (Self::Timestamp | Self::TimestampText, _) => Err(CodecError::mismatch("timestamp", value)),
+            (Self::Timestamp | Self::WholeTimestamp | Self::TimestampText, _) => {
+                Err(CodecError::mismatch("timestamp", value))
+            }
             (Self::Decimal, _) => Err(CodecError::mismatch("decimal", value)),
         }
     }

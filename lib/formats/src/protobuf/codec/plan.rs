@@ -51,8 +51,9 @@ pub(super) enum Element {
     Group(usize),
 }
 
-pub(super) fn compile(root: &MessageDescriptor, keeps_nanos: bool) -> (model::Schema, Vec<Message>) {
-    let mut compiler = Compiler { keeps_nanos, ..Compiler::default() };
+/// `timestamp` is what a `google.protobuf.Timestamp` stands for.
+pub(super) fn compile(root: &MessageDescriptor, timestamp: Logical) -> (model::Schema, Vec<Message>) {
+    let mut compiler = Compiler { timestamp, ..Compiler::default() };
     let root = compiler.declare(root);
 
     // Defining a message declares those that its fields refer to.
@@ -65,7 +66,7 @@ pub(super) fn compile(root: &MessageDescriptor, keeps_nanos: bool) -> (model::Sc
 
 #[derive(Default)]
 struct Compiler {
-    keeps_nanos: bool,
+    timestamp: Logical,
     builder: SchemaBuilder,
     declared: Vec<(StructId, MessageDescriptor)>,
     ids: BTreeMap<String, StructId>,
@@ -127,7 +128,7 @@ impl Compiler {
 
     fn logical(&self, message: &MessageDescriptor) -> Option<Logical> {
         let logical = Logical::of(message)?;
-        Some(if self.keeps_nanos && logical == Logical::Timestamp { Logical::TimestampText } else { logical })
+        Some(if logical == Logical::Timestamp { self.timestamp } else { logical })
     }
 
     fn element(&mut self, field: &FieldDescriptor) -> Element {
@@ -172,7 +173,7 @@ impl Compiler {
     fn element_kind(&mut self, field: &FieldDescriptor) -> model::Kind {
         let Kind::Message(message) = field.kind() else { return self.scalar(field.kind()).model() };
         match (self.logical(&message), message.fields().next()) {
-            (Some(Logical::Timestamp), _) => model::Kind::Timestamp,
+            (Some(Logical::Timestamp | Logical::WholeTimestamp), _) => model::Kind::Timestamp,
             (Some(Logical::TimestampText), _) => model::Kind::String,
             (Some(Logical::Decimal), _) => decimal_kind(field),
             (Some(Logical::Wrapper), Some(wrapped)) => self.scalar(wrapped.kind()).model(),

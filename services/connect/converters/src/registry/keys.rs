@@ -124,6 +124,12 @@ pub(super) const PROTOBUF: Description = Description {
         .default("false"),
         Key::new("generate.index.for.unions", Boolean, "Whether the field for a oneof has its index after its name.")
             .default("true"),
+        Key::new(
+            "truncate.timestamps",
+            Boolean,
+            "Whether a time is cut to milliseconds. Otherwise a record with further digits fails.",
+        )
+        .default("false"),
         Key::ignored("optional.for.nullables", "A null is always kept apart from zero."),
         Key::ignored("enhanced.protobuf.schema.support", "A struct always has the full name of its message."),
         Key::ignored("scrub.invalid.names", SCRUBBED),
@@ -162,6 +168,7 @@ pub(super) fn options(language: SchemaType, config: &Config) -> Result<Options> 
         SchemaType::Protobuf => Options {
             wraps_optionals: config.boolean("wrapper.for.nullables"),
             omits_oneof_index: !config.boolean("generate.index.for.unions"),
+            rejects_nanos: !config.boolean("truncate.timestamps"),
             ..common
         },
         SchemaType::Json => Options {

@@ -312,3 +312,27 @@ fn an_undeclared_property_is_dropped_only_by_request() {
         assert_eq!(dropping.decode("a", Some(&undeclared)).await.unwrap().field("id"), Some(&Value::Int64(1)));
     });
 }
+
+/// Regression: the digits below a millisecond were dropped.
+#[test]
+fn a_protobuf_time_is_cut_to_milliseconds_only_on_request() {
+    // The nanoseconds are field 2 of a timestamp, and field 4 of a time of day.
+    for (import, ty, tag) in
+        [("protobuf/timestamp", "protobuf.Timestamp", 0x10), ("type/timeofday", "type.TimeOfDay", 0x20)]
+    {
+        mock::run(async {
+            let schema =
+                format!("syntax = 'proto3'; import 'google/{import}.proto'; message M {{ google.{ty} at = 1; }}");
+            let stored = json!({"schemaType": "PROTOBUF", "schema": schema}).to_string();
+            let server = Server::start(move |_| response(200, &stored)).await;
+
+            for (nanos, truncates, is_read) in [(0, "false", true), (5, "false", false), (5, "true", true)] {
+                let mut converter =
+                    create("Protobuf", &server.url, &[("truncate.timestamps", truncates)], false).unwrap();
+                let framed = Bytes::from(vec![0, 0, 0, 0, 7, 0, 0x0a, 2, tag, nanos]);
+                let outcome = converter.decode("a", Some(&framed)).await;
+                assert_eq!(outcome.is_ok(), is_read, "{ty}: {outcome:?}");
+            }
+        });
+    }
+}

@@ -59,18 +59,9 @@ pub fn warn_of_removed_rows(table: &TableName, topic: &str, warnings: &Warnings)
     warnings.raise_lasting(WarningKind::Other, &format!("other writers of {table}"), message);
 }
 
-/// Reports what the table or the settings lose of a record, although the server accepts it.
-pub fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
+/// Reports that `pk.fields` has only a part of a captured row's key.
+pub fn warn_of_partial_key<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
     let table = &write.table.name;
-    for column in &write.rounded {
-        let subject = format!("{table}.{}", write.table.quoted[*column]);
-        let message = format!(
-            "the type of {subject} cannot hold a value of its source exactly. Correct the value in the source, or \
-             change the type and send the row again. Then acknowledge this warning."
-        );
-        warnings.raise_lasting(WarningKind::Other, &subject, message);
-    }
-
     if let Some(field) = change.omitted_key_field(record) {
         let message = format!(
             "rows of {table} that differ only in {field} overwrite each other. Add it to pk.fields and to the \
@@ -83,8 +74,7 @@ pub fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write
 /// Ends the warnings about a table whose rows are about to be replaced.
 pub async fn resolve(table: &Table, warnings: &Warnings) {
     let name = &table.name;
-    let columns = table.quoted.iter().map(|column| format!("{name}.{column}"));
-    for subject in columns.chain([name.clone(), format!("key of {name}"), format!("columns of {name}")]) {
+    for subject in [name.clone(), format!("key of {name}"), format!("columns of {name}")] {
         warnings.resolve(WarningKind::Other, &subject);
     }
 

@@ -115,6 +115,12 @@ pub const KEYS: &[Key] = &[
         "How long a record that violates a foreign key waits for other records before it is rejected. By default, five \
          minutes, or 0 if `topics` names one topic.",
     ),
+    Key::new(
+        "rounding.enabled",
+        KeyType::Boolean,
+        "Whether a float or a time may lose digits that its column cannot hold. Otherwise its record fails.",
+    )
+    .default("false"),
     keys::TIME_ZONE,
     keys::QUOTING,
     Key::new("collection.naming.strategy", KeyType::Class, "Only Debezium's default class is accepted.")
@@ -174,6 +180,7 @@ pub struct Settings {
     pub offsets_table: TableName,
     pub zone: TimeZone,
     pub checks_foreign_keys: bool,
+    pub rounds: bool,
     pub foreign_key_wait: Duration,
     pub has_one_task: bool,
     exclusive_tables: Vec<String>,
@@ -221,6 +228,7 @@ impl Settings {
             offsets_table: offsets_table(config, dialect)?,
             zone: keys::time_zone(config)?,
             checks_foreign_keys: config.boolean("foreign.key.checks"),
+            rounds: config.boolean("rounding.enabled"),
             foreign_key_wait: foreign_key_wait(config),
             has_one_task: config.properties().get("tasks.max").is_none_or(|count| count.trim() == "1"),
             exclusive_tables: list("exclusive.tables"),

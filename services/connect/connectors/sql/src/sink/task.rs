@@ -16,7 +16,7 @@ use highwater_connect_api::{
 
 use super::change::{Change, Extras};
 use super::constraints;
-use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_losses, warn_of_removed_rows};
+use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_partial_key, warn_of_removed_rows};
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
@@ -355,7 +355,7 @@ impl Writer {
         } else if write.reads && change.other_key.is_some() {
             prepared.note_hazard(Hazard::MovedValue, record, table);
         }
-        warn_of_losses(record, &change, &write, &self.warnings);
+        warn_of_partial_key(record, &change, &write, &self.warnings);
 
         prepared.tables.insert(change.table);
         prepared.entries.push(Entry { write, origin: origin(record).clone() });

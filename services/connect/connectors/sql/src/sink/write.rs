@@ -30,8 +30,6 @@ pub struct Write {
     /// Statements to run before and after it, for a row whose key has changed.
     pub before: Vec<String>,
     pub after: Vec<String>,
-    /// The columns whose declared precision rounds their values.
-    pub rounded: Vec<usize>,
 }
 
 impl Write {
@@ -89,11 +87,12 @@ impl Write {
                     Error::data("its type cannot hold the source's value")
                         .with_remedy("Give the column a text type, or skip with errors.tolerance=all.")
                 }),
+                None if !settings.rounds && is_rounded(described, *datum) => {
+                    Err(Error::data("its type would round the value")
+                        .with_remedy("Give the column more digits, or set rounding.enabled=true."))
+                }
                 None => encoder.literal(*datum, &described.class),
             };
-            if is_rounded(described, *datum) {
-                self.rounded.push(column);
-            }
             self.push(column, literal)?;
         }
         Ok(())
@@ -122,7 +121,6 @@ impl Write {
             reads: false,
             before: Vec::new(),
             after: Vec::new(),
-            rounded: Vec::new(),
         };
         for (name, datum) in key {
             let column = write.table.column_of(change, name).expect("the table was prepared for the change");
