@@ -18,7 +18,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use highwater_connect_api::{Access, Data, Lag, Record, Result, SourceBatch, SourceOffset, WarningKind, Warnings};
+use highwater_connect_api::{
+    Access, Data, Error, Lag, Record, Result, SourceBatch, SourceOffset, WarningKind, Warnings,
+};
 use highwater_connect_net::allowed_path;
 
 use super::Settings;
@@ -135,15 +137,15 @@ impl Follower {
         )))
     }
 
-    /// Warns of what stays unread when the rotated file `own` is left for its successor.
+    /// Fails if a compressed file precedes the successor of the rotated file `own`, and warns of its own unread end.
     fn report_left_behind(&self, own: &Metadata) -> Result<()> {
+        if let Some(path) = rotated::compressed_after(&self.path()?, own)? {
+            return Err(compressed(&path, "was compressed before it was read", "remove it from the folder"));
+        }
+
         let unread = own.len().saturating_sub(self.bookmark.position);
         if unread > 0 {
             self.warn(WarningKind::LostInput, format_args!("the last {unread} bytes of a rotated file are no record"));
-        }
-        if let Some(path) = rotated::compressed_after(&self.path()?, own)? {
-            let cause = format!("{} was compressed before it was read. Compress rotated files later.", path.display());
-            self.warn(WarningKind::LostInput, cause);
         }
         Ok(())
     }
@@ -188,6 +190,11 @@ impl Follower {
 
         let reader = self.resume(&path, Bookmark::default())?;
         if reader.is_some() {
+            if let Some(archive) = rotated::newest_compressed(&path)? {
+                let problem = "may have unread lines, since no other file continues at the offset";
+                return Err(compressed(&archive, problem, "reset the connector's offsets"));
+            }
+
             let cause = format!(
                 "the file was replaced, and is read from its start. No rotated file continues at byte {}, so whatever \
                  followed there is not read.",
@@ -257,4 +264,11 @@ impl Follower {
 fn unchanged_for(metadata: &Metadata, now: SystemTime) -> Duration {
     let Ok(modified) = metadata.modified() else { return Duration::MAX };
     now.duration_since(modified).unwrap_or_else(|negative| negative.duration())
+}
+
+/// The error for a rotated file that cannot be read. `skipping` says how to go on without it.
+fn compressed(path: &Path, problem: &str, skipping: &str) -> Error {
+    Error::config(format_args!("{} {problem}", path.display())).with_remedy(format_args!(
+        "Decompress it, and set delaycompress in logrotate. To go on without its lines, {skipping}."
+    ))
 }

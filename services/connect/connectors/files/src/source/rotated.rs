@@ -5,6 +5,7 @@ use std::fs::{DirEntry, Metadata};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use highwater_connect_api::{Error, Result};
 
@@ -47,18 +48,27 @@ pub(super) fn siblings(followed: &Path) -> Result<Option<Vec<Sibling>>> {
 
 /// The newest compressed file that was rotated after the file `own`.
 pub(super) fn compressed_after(followed: &Path, own: &Metadata) -> Result<Option<PathBuf>> {
-    let mut later = Vec::new();
-    for Sibling { path, .. } in list(followed)? {
-        let modified = path.metadata().and_then(|metadata| metadata.modified()).ok();
-        if is_compressed_rotation(followed, &path) && modified >= own.modified().ok() {
-            later.push((modified, path));
-        }
-    }
+    let later = compressed(followed)?.into_iter().filter(|(modified, _)| *modified >= own.modified().ok());
 
     // If `own` was deleted, the oldest of them is taken for its compressed copy.
     let copies = usize::from(own.nlink() == 0);
-    later.sort();
-    Ok(later.into_iter().skip(copies).next_back().map(|(_, path)| path))
+    Ok(later.skip(copies).last().map(|(_, path)| path))
+}
+
+pub(super) fn newest_compressed(followed: &Path) -> Result<Option<PathBuf>> {
+    Ok(compressed(followed)?.pop().map(|(_, path)| path))
+}
+
+/// The compressed rotations with the times of their last writes, the oldest first.
+fn compressed(followed: &Path) -> Result<Vec<(Option<SystemTime>, PathBuf)>> {
+    let mut found = Vec::new();
+    for Sibling { path, .. } in list(followed)? {
+        if is_compressed_rotation(followed, &path) {
+            found.push((path.metadata().and_then(|metadata| metadata.modified()).ok(), path));
+        }
+    }
+    found.sort();
+    Ok(found)
 }
 
 fn is_compressed_rotation(followed: &Path, path: &Path) -> bool {

@@ -192,6 +192,7 @@ fn several_rotations_are_read_in_order_and_other_files_are_not() {
     for names in [["app.log.3", "app.log.2", "app.log.1"], ["app-0130.log", "app-0131.log", "app-0201.log"]] {
         for (is_copied, is_down) in [(false, false), (false, true), (true, false), (true, true)] {
             with_and_without_crashes(&[], |scene| {
+                scene.append("app.log.10.gz", "compressed\n");
                 scene.append("app.log", "old\n");
                 scene.rename("app.log", "app.log.9");
                 scene.append("app.log", "a\n");
@@ -205,7 +206,6 @@ fn several_rotations_are_read_in_order_and_other_files_are_not() {
                         scene.rename("app.log", name)
                     }
                     scene.append("app.sink.log", "a\nforeign\n");
-                    scene.append("app.log.8.gz", "compressed\n");
                 }
                 scene.append("app.log", "e\n");
                 assert_eq!(scene.read(), "b c d e");
@@ -397,8 +397,8 @@ fn a_rotated_file_without_a_whole_header_is_reported() {
 }
 
 #[test]
-fn a_compressed_file_is_reported_unless_it_was_read_before() {
-    for (names, warnings) in [(&["app.log.1.gz"][..], &[][..]), (&["app.log.2.gz", "app.log.1.gz"], &["1.gz was"])] {
+fn a_compressed_file_stops_the_task_unless_it_was_read_before() {
+    for (names, expected) in [(&["app.log.1.gz"][..], "c"), (&["app.log.2.gz", "app.log.1.gz"], "b c")] {
         let mut scene = Scene::new(&[]);
         scene.append("app.log", "a\n");
         scene.expect("a", &[]);
@@ -407,7 +407,17 @@ fn a_compressed_file_is_reported_unless_it_was_read_before() {
         for name in names {
             scene.append(name, "compressed");
         }
-        scene.append("app.log", "b\n");
-        scene.expect("b", warnings);
+        scene.append("app.log", "c\n");
+
+        if names.len() > 1 {
+            assert!(scene.read().ends_with(".1.gz was compressed before it was read"));
+            // The next run lacks its open file too.
+            assert!(scene.read().contains("may have unread lines"));
+            for (name, lines) in [("app.log.2", "a\n"), ("app.log.1", "b\n")] {
+                fs::remove_file(scene.path(&format!("{name}.gz"))).unwrap();
+                scene.append(name, lines);
+            }
+        }
+        scene.expect(expected, &[]);
     }
 }
