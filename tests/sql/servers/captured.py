@@ -15,6 +15,15 @@ CREATE TABLE wares (id INT PRIMARY KEY, price BIGINT)
 CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM wares;
 CREATE TABLE sizes WITH (VALUE_FORMAT='JSON') AS SELECT id % 2 AS odd, COUNT(*) AS n FROM wares GROUP BY id % 2;
 """
+CHANGES = [
+    "ALTER TABLE wares ALTER id TYPE int USING id + 300",
+    # The events of the backfill have the old column's values under the name that is read.
+    "ALTER TABLE wares ADD cents int; UPDATE wares SET cents = 100 * price; ALTER TABLE wares DROP price;"
+    "ALTER TABLE wares RENAME cents TO price",
+    "TRUNCATE wares",
+    "INSERT INTO wares VALUES (1, 1), (2, 2)",
+    "TRUNCATE wares; INSERT INTO wares VALUES (2, 3)",
+]
 PARTITIONED = {"topic.creation.default.partitions": 3, "topic.creation.default.replication.factor": 1}
 
 
@@ -53,8 +62,7 @@ def main():
         pushed = {}
         threading.Thread(target=follow, args=(server, pushed), daemon=True).start()
         expect_equal(database, server, pushed)
-        for change in ("ALTER TABLE wares ALTER id TYPE int USING id + 300", "TRUNCATE wares",
-                       "INSERT INTO wares VALUES (1, 1), (2, 2)", "TRUNCATE wares; INSERT INTO wares VALUES (2, 3)"):
+        for change in CHANGES:
             database.sql(change)
             expect_equal(database, server, pushed)
     print("all queries followed the repairs of a captured table")

@@ -142,7 +142,10 @@ async fn remove_changed(
         for change in Catalog::default().apply(&statement.sql, &session, &|_| false)? {
             if let Change::Database(name) = &change {
                 databases.remove(name);
-            } else if !matches!(change, Change::Truncated(_) | Change::RowsChanged(_) | Change::RowsRemoved(_)) {
+            } else if !matches!(
+                change,
+                Change::Truncated(_) | Change::RowsChanged(_) | Change::ColumnRenamed(..) | Change::RowsRemoved(_)
+            ) {
                 for name in tables_of(&change) {
                     tables.remove(name);
                 }

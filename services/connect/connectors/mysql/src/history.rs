@@ -237,6 +237,7 @@ impl History {
                 | Change::Truncated(_)
                 | Change::Unknown(_)
                 | Change::RowsChanged(_)
+                | Change::ColumnRenamed(..)
                 | Change::RowsRemoved(_) => {}
             }
         }
@@ -291,6 +292,7 @@ pub fn tables_of(change: &Change) -> Vec<&TableName> {
         | Change::Truncated(name)
         | Change::Unknown(name)
         | Change::RowsChanged(name)
+        | Change::ColumnRenamed(name, _)
         | Change::RowsRemoved(name) => vec![name],
         Change::Renamed { from, to } => vec![to, from],
         Change::Database(_) => Vec::new(),

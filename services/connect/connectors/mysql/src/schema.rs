@@ -57,6 +57,8 @@ pub enum Change {
     RowsChanged(TableName),
     /// Rows may have been removed without row events, which a snapshot does not repair.
     RowsRemoved(TableName),
+    /// The column with this name has got another.
+    ColumnRenamed(TableName, String),
     /// The database was created, altered or dropped.
     Database(String),
 }
@@ -342,8 +344,14 @@ impl Catalog {
         let (mut changes, mut has_changed_rows) = match altered {
             Some(Ok((mut table, changes_rows))) => {
                 table.has_changed_values |= changes_rows;
+                let mut changes = vec![Change::Defined(name.clone())];
+                for old in self.table(name).into_iter().flat_map(|old| &old.columns) {
+                    if table.columns.iter().any(|new| new.id == old.id && new.name != old.name) {
+                        changes.push(Change::ColumnRenamed(name.clone(), old.name.clone()));
+                    }
+                }
                 self.set_table(name.clone(), table);
-                (vec![Change::Defined(name.clone())], changes_rows)
+                (changes, changes_rows)
             }
             Some(Err(reason)) if is_required(name) => return Err(not_understood(name, &reason)),
             None if !self.exists(name) => (vec![Change::Unknown(name.clone())], false),

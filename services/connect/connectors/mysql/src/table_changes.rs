@@ -44,7 +44,9 @@ impl TableChanges {
             Change::Dropped(name) => (&name.database, Some("DROP")),
             Change::Truncated(name) => (&name.database, None),
             Change::Database(name) if shared.settings.captures_database(name) => (name, None),
-            Change::Database(_) | Change::RowsChanged(_) | Change::RowsRemoved(_) => return None,
+            Change::Database(_) | Change::RowsChanged(_) | Change::ColumnRenamed(..) | Change::RowsRemoved(_) => {
+                return None;
+            }
         };
         let tables = tables_of(change);
         if !tables.is_empty() && !tables.iter().any(|name| shared.settings.captures(name)) {

@@ -41,6 +41,8 @@ pub struct History {
     changed_gaps: BTreeSet<String>,
     /// Since the last report, by name: why a table's copies may have extra rows.
     extra_rows: BTreeMap<String, &'static str>,
+    /// Since the last report: the tables whose topics have a column's values under another name.
+    renamed_columns: BTreeSet<String>,
     pub excluded_names: ExcludedNames,
 }
 
@@ -63,6 +65,7 @@ impl History {
             changed: BTreeSet::new(),
             changed_gaps,
             extra_rows: BTreeMap::new(),
+            renamed_columns: BTreeSet::new(),
             excluded_names: ExcludedNames::default(),
         })
     }
@@ -138,6 +141,13 @@ impl History {
                 .filter(|migration| migration.has_rows && !migration.is_complete)
                 .map(|_| "it had rows before it was captured".to_owned()),
         };
+
+        // A table without a key has no copy by key, and one that waits for a snapshot has no rows in its topic.
+        let has_copies = !shape.primary_key.is_empty() && migration.is_none_or(|migration| migration.has_rows);
+        let sent = known.filter(|entry| has_copies && !entry.gap.as_ref().is_some_and(|gap| gap.is_initial));
+        if reason.is_none() && sent.is_some_and(|entry| entry.renames_column(&shape, columns)) {
+            self.renamed_columns.insert(shape.qualified_name());
+        }
 
         let had_identity = known.is_none_or(|entry| entry.shape.has_identity);
         let entry = self.replace(shape, lsn);
@@ -349,6 +359,9 @@ impl History {
     pub fn report<W>(&mut self, repeats: bool, incremental: &mut Incremental<W>, warnings: &Warnings) {
         for (name, reason) in std::mem::take(&mut self.extra_rows) {
             incremental.note_extra_rows(&name, reason);
+        }
+        for name in std::mem::take(&mut self.renamed_columns) {
+            incremental.note_renamed_column(&name);
         }
         if self.changed_gaps.is_empty() {
             return;

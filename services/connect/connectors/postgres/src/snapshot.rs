@@ -248,7 +248,9 @@ impl Slice {
 
         let provenance = self.provenance("true");
         let rows = [Value::Null, Value::Null];
-        batch.records.push(shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null));
+        let mut truncation = shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null);
+        truncation.headers.extend(shared.incremental.note_truncation(&table.name(), batch.records.len()));
+        batch.records.push(truncation);
     }
 
     /// Submits the first query for a table, which continues after the cursor if that is in the table.

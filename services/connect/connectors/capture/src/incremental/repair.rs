@@ -51,6 +51,14 @@ impl<W> Incremental<W> {
         }
     }
 
+    /// Queues a repair of a table with a key whose earlier records have a column under another name. Consumers that do
+    /// not follow the columns' numbers need one, but an outbox does not.
+    pub fn note_renamed_column(&mut self, table: &str) {
+        if self.is_announced(table) {
+            self.note_missing_rows(table, &format!("A column of {table} has a new name, or that of an earlier one."));
+        }
+    }
+
     /// Queues a repair of every captured table. `reason` is a clause.
     pub fn note_lost_changes(&mut self, reason: &str) {
         self.state.due_after = Some(String::new());

@@ -98,6 +98,7 @@ impl Emitter<'_> {
             Change::RowsRemoved(name) if all.contains(&Change::Dropped(name.clone())) => self.note_departure(name),
             Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
             Change::Defined(name) | Change::Unknown(name) => self.maybe_succeed(name),
+            Change::ColumnRenamed(name, column) => self.note_renamed_column(name, column),
             Change::Renamed { from, to } => {
                 self.shared.history.take_departure(to);
 
@@ -160,6 +161,15 @@ impl Emitter<'_> {
     fn note_changed_rows(&mut self, name: &TableName, reason: &str) {
         if self.needs_repair(name) {
             self.shared.repair(name, reason);
+        }
+    }
+
+    fn note_renamed_column(&mut self, name: &TableName, column: &str) {
+        let table = name.to_string();
+        let has_key = self.shared.history.catalog().table(name).is_some_and(|table| !table.primary_key().is_empty());
+        let is_captured = self.shared.settings.common.columns.allows_column(std::slice::from_ref(&table), [column]);
+        if has_key && is_captured && self.needs_repair(name) {
+            self.shared.incremental.note_renamed_column(&table);
         }
     }
 

@@ -21,6 +21,9 @@ pub struct Entry {
     /// The shape includes the migrations that have committed before this position.
     pub(super) since: Lsn,
     pub(super) former_names: Vec<(i16, String)>,
+    /// The names of its last dropped columns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) dropped_names: Vec<String>,
     /// Qualified by the schema, oldest first.
     #[serde(default)]
     pub(super) former_table_names: Vec<String>,
@@ -145,6 +148,10 @@ impl Entry {
                 self.former_names.push(former);
             }
         }
+        let dropped = self.shape.columns.iter().filter(|old| shape.column(old.number).is_none());
+        self.dropped_names.splice(..0, dropped.map(|old| old.name.clone()));
+        self.dropped_names.truncate(FORMER_NAMES_MAX);
+
         self.former_names.retain(|(number, _)| shape.column(*number).is_some());
         self.former_names.truncate(FORMER_NAMES_MAX);
 
@@ -187,6 +194,17 @@ impl Entry {
             }
         };
         Some(reason.to_owned())
+    }
+
+    /// Whether a captured column of `next` has a new name, or has the name of an earlier column.
+    pub(super) fn renames_column(&self, next: &Shape, columns: &Filter) -> bool {
+        let excluded = self.excluded_columns(next, columns);
+        next.columns.iter().filter(|new| !excluded.contains(&new.number)).any(|new| {
+            match self.shape.column(new.number) {
+                Some(old) => old.name != new.name,
+                None => self.replaces_column(new) || self.dropped_names.contains(&new.name),
+            }
+        })
     }
 
     /// How the way to `next` may have removed rows without a trace in the stream.
