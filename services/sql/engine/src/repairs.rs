@@ -35,7 +35,7 @@ pub struct Repairs {
 struct Notice {
     id: i64,
     topic_id: String,
-    /// An offset for each partition. One that was added later has no stale rows.
+    /// An offset for each partition that the topic had then.
     begins: Vec<i64>,
     ends: Vec<i64>,
     /// Why a row that was not sent again may still be wanted.
@@ -72,7 +72,7 @@ impl Repairs {
         }
     }
 
-    /// The last repair of a table that a reader has passed in its partition, if that can have stale rows.
+    /// The last repair of a table that a reader has passed in its partition.
     pub(crate) fn find(&self, table: &Source, position: SourcePosition) -> Option<Repair> {
         let partition = usize::try_from(position.partition).ok()?;
         let is_passed = |notice: &&Notice| {
@@ -82,7 +82,7 @@ impl Repairs {
 
         let notices = lock(&self.notices);
         let notice = notices.get(&table.topic)?.iter().rfind(is_passed)?;
-        let begin = notice.begins.get(partition).copied().filter(|begin| *begin > 0)?;
+        let begin = notice.begins.get(partition).copied().unwrap_or(0);
 
         let objection = match table.deletes_stale_rows {
             Some(false) => return None,

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_sql_expr::Value;
-use highwater_sql_expr::value::weight;
+use highwater_sql_expr::value::{is_null, weight};
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{self as streams, RawRecord, Repair, SourcePosition};
 
@@ -68,7 +68,7 @@ struct Incomplete {
 struct Previous {
     partition: i32,
     timestamp: i64,
-    /// `None` if the row was deleted or is unreadable.
+    /// `None` if the row was deleted, is unreadable, or lacks the column. A large value is never NULL.
     value: Option<Value>,
 }
 
@@ -113,7 +113,9 @@ impl<'a> ChangeEvents<'a> {
         }
         let Decoded { key, row, .. } = match self.reader.read(partition, record) {
             Ok(decoded) => decoded,
-            Err(error) if error.is_skippable() => return Ok(false),
+            Err(error) if error.is_skippable() => {
+                return Ok(self.repairs.get(&partition).is_some_and(|repair| repair.supersedes(record.offset)));
+            }
             Err(error) => return Err(error.at(&self.source.topic, partition, record.offset)),
         };
 
@@ -180,7 +182,8 @@ impl<'a> ChangeEvents<'a> {
         let source = self.source;
         let topic = &source.topic;
         for (partition, (offset, truncation)) in &self.truncations {
-            if *truncation == Truncation::Plain && self.partitions > 1 {
+            let is_superseded = self.repairs.get(partition).is_some_and(|repair| repair.supersedes(*offset));
+            if *truncation == Truncation::Plain && self.partitions > 1 && !is_superseded {
                 fail!("offset {offset} of {topic}-{partition}: {UNORDERED}");
             }
         }
@@ -290,7 +293,10 @@ impl Incomplete {
             let value = row.and_then(|row| row.get(at));
             let is_wanted = is_placeholder(column) && !value.is_some_and(is_placeholder);
             if is_wanted && self.previous.get(&at).is_none_or(is_superseded) {
-                self.previous.insert(at, Previous { partition, timestamp, value: value.cloned() });
+                self.previous.insert(
+                    at,
+                    Previous { partition, timestamp, value: value.filter(|value| !is_null(value)).cloned() },
+                );
             }
         }
     }

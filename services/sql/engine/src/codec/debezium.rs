@@ -27,7 +27,7 @@ const OTHER_PLACEHOLDERS: [&str; 3] = [
 ];
 
 pub(crate) const UNAVAILABLE: &str = "the update does not repeat a large value, and no earlier event supplies it. Give \
-    the table REPLICA IDENTITY FULL in PostgreSQL, and send its rows again with `highwater connect snapshot`";
+    the table REPLICA IDENTITY FULL in PostgreSQL, and send its rows again with `highwater connect snapshot --repair`";
 pub(crate) const UNORDERED: &str = "a truncation in one of several partitions does not say which rows of the others it \
     removes. Send the table again with `highwater connect snapshot --replace`";
 /// For the persistent queries that earlier releases have started.
@@ -153,7 +153,8 @@ fn has_header(record: &RawRecord, wanted: &str) -> bool {
 /// Replaces the placeholders of a row with the values of the previous one, as far as that has them.
 pub(crate) fn filled(mut row: Row, previous: Option<Row>) -> Row {
     for (column, previous) in row.0.iter_mut().zip(previous.unwrap_or_default().0) {
-        if is_placeholder(column) {
+        // A large value is never NULL, but a row from before its column was renamed has that.
+        if is_placeholder(column) && !value::is_null(&previous) {
             *column = previous;
         }
     }

@@ -105,7 +105,7 @@ impl<'a> Conversion<'a> {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
                 None if self.dropped_fields.contains(name) => {
-                    let remedy = "give its new name an alias, or do not read the column";
+                    let remedy = "give its new name an alias, declare that name, or do not read the column";
                     return Err(SerdeError::new(format_args!("its schema no longer has the field {name}: {remedy}")));
                 }
                 None => self.default_of(wanted, ty)?,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_sql_syntax::{Error, Result};
-use highwater_streams_engine::{RawRecord, SourcePosition};
+use highwater_streams_engine::{RawRecord, Repair, SourcePosition};
 
 use super::{Extent, PushQuery, needs_earlier_rows};
 use crate::topics::Cursor;
@@ -60,12 +60,19 @@ impl PushQuery<'_> {
         Ok(())
     }
 
+    /// The last repair whose records in a partition precede `next_offset`.
+    pub(super) fn find_repair(&self, index: usize, next_offset: i64) -> Option<Repair> {
+        let Cursor { topic, partition, .. } = self.subscription.partitions[index];
+        let (table, topic_id) = *self.repairs.tables.get(topic)?;
+        self.platform.services().repairs.find(table, SourcePosition { topic_id, partition, next_offset })
+    }
+
     /// Adds the deletions of a new repair to `rows`, for a partition that is scanned up to `next_offset`.
     pub(super) fn maybe_repair(&mut self, index: usize, next_offset: i64, rows: &mut Vec<RawRecord>) -> Result<()> {
         let Cursor { topic, partition, .. } = self.subscription.partitions[index];
-        let Some(&(table, topic_id)) = self.repairs.tables.get(topic) else { return Ok(()) };
-        let position = SourcePosition { topic_id, partition, next_offset };
-        let Some(repair) = self.platform.services().repairs.find(table, position) else { return Ok(()) };
+        let Some(repair) = self.find_repair(index, next_offset).filter(|repair| repair.begin > 0) else {
+            return Ok(());
+        };
         if self.repairs.applied.insert(index, repair.id) == Some(repair.id) {
             return Ok(());
         }

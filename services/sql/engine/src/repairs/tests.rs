@@ -80,6 +80,18 @@ fn a_key_that_has_moved_to_another_partition_keeps_its_row() {
 }
 
 #[test]
+fn an_event_that_a_repair_has_superseded_stops_no_query() {
+    let mut fixture = with_rows(Venue::Interactive);
+    fixture.produce("T", 0, Some(r#"{"old_key": 0}"#), Some(br#"{"op": "c", "after": {"n": 0}}"#));
+    assert_eq!(fixture.sandbox.take_stops().len(), 1);
+
+    send_row(&fixture, 0, 1);
+    announce(&fixture, &json!({"begins": [3, 2], "ends": [4, 2]}));
+    fixture.run(&format!("PAUSE {0}; RESUME {0};", fixture.query_of("COPY").id));
+    assert_eq!(rows(&mut fixture), ["0|1"]);
+}
+
+#[test]
 fn a_notice_for_an_earlier_topic_of_the_name_deletes_nothing() {
     let mut fixture = with_rows(Venue::Interactive);
     announce(&fixture, &json!({"topic_id": Uuid(7).to_string(), "ends": [2, 2]}));

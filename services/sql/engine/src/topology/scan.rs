@@ -216,7 +216,7 @@ impl Assembly<'_> {
                 Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
             });
             rows.follow_repairs(move |position| {
-                let repair = repairs.find(&table, position)?;
+                let repair = repairs.find(&table, position).filter(|repair| repair.begin > 0)?;
                 let objection = format!(
                     "{} was repaired, and {NO_ROWS_KEPT}. To keep its stale rows instead, declare {} again with \
                      {DELETE_PROPERTY}=false",

@@ -25,7 +25,8 @@ use crate::source::Encoding;
 use crate::topics::{self, Edge};
 use crate::{Plan, Platform, Source};
 
-const IF_RENAMED: &str = "If it was renamed, declare both names, and read COALESCE(new, old) in a new query";
+const IF_RENAMED: &str =
+    "If it was renamed, declare its new name for a new query. Debezium itself also needs a snapshot";
 
 /// The columns of a table on Debezium's topic.
 pub(crate) struct ColumnNames {

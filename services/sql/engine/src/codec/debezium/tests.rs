@@ -83,6 +83,15 @@ fn a_value_that_no_event_has_stops_the_queries_that_read_it() {
     assert_eq!(fixture.rows("SELECT n FROM t;"), ["1"]);
 }
 
+/// Regression: the update got NULL from the event that had the value under the column's old name.
+#[test]
+fn a_large_value_is_not_taken_from_an_event_that_lacks_its_column() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 1);
+    send(&fixture, 0, Some(1), &json!({"op": "c", "after": {"n": 0}}), None);
+    send(&fixture, 0, Some(1), &update(1, PLACEHOLDER), None);
+    assert_all_stop(&mut fixture, "REPLICA IDENTITY FULL");
+}
+
 #[test]
 fn a_truncation_deletes_the_earlier_rows() {
     let mut fixture = with_table(Venue::Interactive, "STRING", 1);
