@@ -26,6 +26,8 @@ const SERVICE_ID_BYTES_MAX: usize = 20;
 const SQL_PREFIX: &str = "_highwater-sql-";
 /// What follows the group in the names of Connect's storage topics.
 const CONNECT_STORES: [&str; 3] = ["configs", "offsets", "status"];
+/// Where workers announce the repairs of captured tables.
+const REPAIRS_TOPIC: &str = "__connect-repairs";
 const USE_TOPIC: &[Operation] = &[Read, Write, Create, DescribeConfigs];
 
 type Pattern<'a> = (ResourceType, PatternType, &'a str);
@@ -103,6 +105,7 @@ impl Acls<'_> {
         for store in CONNECT_STORES {
             self.add(Allow, USE_TOPIC, (Topic, Literal, &format!("{group}-{store}")));
         }
+        self.add(Allow, USE_TOPIC, (Topic, Literal, REPAIRS_TOPIC));
         self.add(Allow, &[Read], (Group, Literal, group));
         self.add(Allow, &[Write], (TransactionalId, Literal, &format!("connect-cluster-{group}")));
 
@@ -118,6 +121,7 @@ impl Acls<'_> {
             self.add(Allow, &[All], (resource_type, Prefixed, &format!("{SQL_PREFIX}{service_id}")));
         }
         self.add(Allow, &[All], (Topic, Literal, &format!("{service_id}ksql_processing_log")));
+        self.add(Allow, &[Read], (Topic, Literal, REPAIRS_TOPIC));
 
         for store in CONNECT_STORES {
             self.add(Deny, &[All], (Topic, Literal, &format!("{}-{store}", Kind::Connect.default_id())));
@@ -126,5 +130,19 @@ impl Acls<'_> {
 
     fn add(&mut self, permission: Permission, operations: &[Operation], pattern: Pattern<'_>) {
         self.all.extend(operations.iter().map(|operation| acl(self.user, permission, *operation, pattern)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: such a worker failed at its first repair, and such a server kept the stale rows.
+    #[test]
+    fn a_member_that_is_limited_to_some_topics_can_take_part_in_repairs() {
+        for (kind, operation) in [(Kind::Connect, Create), (Kind::Connect, Write), (Kind::Sql, Read)] {
+            let role = Role { kind, id: "team".to_owned(), hosts: Vec::new(), topics: vec!["shop".to_owned()] };
+            assert!(of("member", &role).contains(&acl("member", Allow, operation, (Topic, Literal, REPAIRS_TOPIC))));
+        }
     }
 }
