@@ -69,6 +69,20 @@ def the_snapshot_after_a_reset_is_a_repair(it: Capture) -> None:
     assert [event["after"]["id"] for event in it.events()] == [1, 2, 1]
 
 
+def a_renamed_column_is_repaired(it: Capture) -> None:
+    """Consumers that go by names had no value for the older rows."""
+    it.fill("items", [1])
+    it.start()
+    it.catch_up()
+    it.sql("ALTER TABLE items RENAME COLUMN n TO amount")
+    it.wait("the repair", lambda: it.repairs("items"))
+    [event] = it.repairs("items")
+    assert list(event["after"]) == ["id", "amount"], event
+
+    it.sql("ALTER TABLE items DROP amount", "ALTER TABLE items ADD amount int")
+    it.wait("the new column's null", lambda: it.repairs("items")[-1]["after"]["amount"] is None)
+
+
 def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
     it.fill("items", [1])
     it.start({"column.exclude.list": ".*items.n"})
@@ -215,4 +229,4 @@ CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and
           a_default_is_read_in_the_zone_of_its_session, unknown_ddl_is_repaired_without_a_further_write,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
           the_snapshot_after_a_reset_is_a_repair, a_lost_binlog_is_repaired, an_unrecognized_copy_has_one_warning,
-          a_copy_that_renames_an_excluded_column_has_a_warning]
+          a_copy_that_renames_an_excluded_column_has_a_warning, a_renamed_column_is_repaired]

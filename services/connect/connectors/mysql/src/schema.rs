@@ -57,7 +57,7 @@ pub enum Change {
     RowsChanged(TableName),
     /// Rows may have been removed without row events, which a snapshot does not repair.
     RowsRemoved(TableName),
-    /// The column with this name has got another.
+    /// A column has got this name, or has taken it from a dropped one.
     ColumnRenamed(TableName, String),
     /// The database was created, altered or dropped.
     Database(String),
@@ -344,12 +344,9 @@ impl Catalog {
         let (mut changes, mut has_changed_rows) = match altered {
             Some(Ok((mut table, changes_rows))) => {
                 table.has_changed_values |= changes_rows;
+                let renamed = self.table(name).map(|old| table.follow_column_names(old)).unwrap_or_default();
                 let mut changes = vec![Change::Defined(name.clone())];
-                for old in self.table(name).into_iter().flat_map(|old| &old.columns) {
-                    if table.columns.iter().any(|new| new.id == old.id && new.name != old.name) {
-                        changes.push(Change::ColumnRenamed(name.clone(), old.name.clone()));
-                    }
-                }
+                changes.extend(renamed.into_iter().map(|column| Change::ColumnRenamed(name.clone(), column)));
                 self.set_table(name.clone(), table);
                 (changes, changes_rows)
             }

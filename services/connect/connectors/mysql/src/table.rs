@@ -34,13 +34,7 @@ impl Table {
         let columns = &definition.columns;
         let primary_key = definition.primary_key();
         let key_columns = key_columns(common, &qualified_name, definition)?;
-        let is_allowed = |index: &usize| {
-            let column = &columns[*index];
-            let names = column.former_names.iter().chain([&column.name]).map(String::as_str);
-            let aliases = shared.history.catalog().column_aliases(name, definition, column);
-            common.columns.allows_column(std::slice::from_ref(&qualified_name), names)
-                && !aliases.iter().any(|alias| common.columns.excludes(alias))
-        };
+        let is_allowed = |index: &usize| is_column_captured(name, definition, *index, shared);
         let value_columns: Vec<_> = (0..columns.len()).filter(is_allowed).collect();
         let identifying = [key_columns.as_slice(), &primary_key].concat();
         let is_used = |index| has_signals || value_columns.contains(&index) || identifying.contains(&index);
@@ -169,6 +163,15 @@ impl Table {
             self.collection.columns_header = Some(self.row_type.columns_header(fields));
         }
     }
+}
+
+/// Whether the column filters let the column at `index` through, under all names that it has had.
+pub fn is_column_captured(name: &TableName, definition: &TableDefinition, index: usize, shared: &Shared) -> bool {
+    let filter = &shared.settings.common.columns;
+    let column = &definition.columns[index];
+    let names = column.former_names.iter().chain([&column.name]).map(String::as_str);
+    let aliases = shared.history.catalog().column_aliases(name, definition, column);
+    filter.allows_column(&[name.to_string()], names) && !aliases.iter().any(|alias| filter.excludes(alias))
 }
 
 fn key_columns(common: &Common, table: &str, definition: &TableDefinition) -> Result<Vec<usize>> {

@@ -13,6 +13,8 @@ pub struct TableName {
     pub table: String,
 }
 
+const DROPPED_NAMES_MAX: usize = 64;
+
 /// What is needed to read a table's rows, and to follow its alterations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TableDefinition {
@@ -40,6 +42,9 @@ pub struct TableDefinition {
     /// Whether its engine is not `InnoDB`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_other_engine: bool,
+    /// The names of its last dropped columns, the newest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub dropped_names: Vec<String>,
     /// The earlier names as `DATABASE.TABLE`, under which its columns stay excluded.
     #[serde(default, skip_serializing_if = "is_default")]
     pub former_names: BTreeSet<String>,
@@ -210,6 +215,20 @@ impl TableDefinition {
             one.name == other.name && one.ty == other.ty && one.is_nullable == other.is_nullable
         };
         self.columns.len() == other.columns.len() && self.columns.iter().zip(&other.columns).all(is_same)
+    }
+
+    /// Remembers the columns that were dropped since `old`. Returns the names that are new or were another column's.
+    pub(super) fn follow_column_names(&mut self, old: &Self) -> Vec<String> {
+        let dropped = old.columns.iter().filter(|column| self.columns.iter().all(|kept| kept.id != column.id));
+        let dropped: Vec<_> = dropped.map(|column| column.name.clone()).collect();
+        self.dropped_names.splice(..0, dropped);
+        self.dropped_names.truncate(DROPPED_NAMES_MAX);
+
+        let is_renamed = |column: &&Column| match old.columns.iter().find(|earlier| earlier.id == column.id) {
+            Some(earlier) => earlier.name != column.name,
+            None => self.dropped_names.iter().any(|name| is_same_name(name, &column.name)),
+        };
+        self.columns.iter().filter(is_renamed).map(|column| column.name.clone()).collect()
     }
 
     pub fn position(&self, column: &str) -> Option<usize> {

@@ -11,7 +11,7 @@ use crate::online_migration::{is_ghost, is_migration_leftover};
 use crate::schema::{Change, TableName};
 use crate::server::is_system_database;
 use crate::shared::{Shared, session};
-use crate::table::Table;
+use crate::table::{Table, is_column_captured};
 
 const SKIP_DDL_KEY: &str = "schema.history.internal.skip.unparseable.ddl";
 /// `SELECT` and `DO` are logged if they call a function that writes.
@@ -165,11 +165,10 @@ impl Emitter<'_> {
     }
 
     fn note_renamed_column(&mut self, name: &TableName, column: &str) {
-        let table = name.to_string();
-        let has_key = self.shared.history.catalog().table(name).is_some_and(|table| !table.primary_key().is_empty());
-        let is_captured = self.shared.settings.common.columns.allows_column(std::slice::from_ref(&table), [column]);
-        if has_key && is_captured && self.needs_repair(name) {
-            self.shared.incremental.note_renamed_column(&table);
+        let Some(table) = self.shared.history.catalog().table(name) else { return };
+        let is_captured = table.position(column).is_some_and(|at| is_column_captured(name, table, at, self.shared));
+        if is_captured && !table.primary_key().is_empty() && self.needs_repair(name) {
+            self.shared.incremental.note_renamed_column(&name.to_string());
         }
     }
 
