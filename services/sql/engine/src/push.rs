@@ -469,12 +469,8 @@ impl<'a> PushQuery<'a> {
         }
     }
 
-    /// Fails with the error of one of Debezium's events, unless that precedes the query's start or a repair.
+    /// Fails with the error of one of Debezium's events, unless that is from before the query's start.
     fn handle_failed_event(&mut self, index: usize, record: &RawRecord, error: RecordError) -> Result<(), RecordError> {
-        if self.find_repair(index, i64::MAX).is_some_and(|repair| repair.supersedes(record.offset)) {
-            return Ok(());
-        }
-
         let Cursor { topic, partition, .. } = self.subscription.partitions[index];
         let mut key = None;
         if let Some((own_key, row)) = self.scanners[topic].skipped_row(partition, record)? {

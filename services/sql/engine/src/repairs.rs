@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use highwater_client_machine::Position;
-use highwater_sql_syntax::{ErrorKind, Result};
+use highwater_sql_syntax::{ErrorKind, Result, fail};
 use highwater_streams_engine::{RawRecord, Repair, SourcePosition};
 use highwater_wire::Uuid;
 use serde::Deserialize;
@@ -70,6 +70,18 @@ impl Repairs {
             }
             outcome => outcome.map(|()| true),
         }
+    }
+
+    /// Reads the new notices for a statement. A server logs that it may not, but a shell's user would never learn of it.
+    pub(crate) fn refresh_for(&self, table: &Source, platform: &dyn Platform) -> Result<()> {
+        if table.deletes_stale_rows == Some(false) || self.refresh(platform)? || platform.server().is_some() {
+            return Ok(());
+        }
+        fail!(
+            "without Read on the topic {NOTICES_TOPIC}, {} may have rows that a repair has deleted. To accept that, \
+             declare it with {DELETE_PROPERTY}=false",
+            table.name
+        )
     }
 
     /// The last repair of a table that a reader has passed in its partition.

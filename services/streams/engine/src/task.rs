@@ -43,7 +43,7 @@ use crate::layout::TaskId;
 use crate::progress::{Candidate, Merge};
 use crate::state::State;
 use crate::topology::{Decoded, Graph, NodeId, TopicId};
-use crate::{Bug, Culprit, Deviations, DropReason, Error, ErrorKind, Result, Schedule};
+use crate::{Bug, Culprit, Deviations, DropReason, Error, Result, Schedule};
 
 pub(crate) struct Task {
     pub id: TaskId,
@@ -393,7 +393,6 @@ impl Task {
 
         let (time, decoded) = match decoded {
             Ok(decoded) => decoded,
-            Err(error) if error.kind() == ErrorKind::Record && cx.is_superseded(source, record.offset) => return Ok(()),
             Err(error) => {
                 cx.failure = DropReason::Unreadable;
                 return cx.skip_input(source, record, error);

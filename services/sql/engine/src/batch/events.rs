@@ -113,9 +113,7 @@ impl<'a> ChangeEvents<'a> {
         }
         let Decoded { key, row, .. } = match self.reader.read(partition, record) {
             Ok(decoded) => decoded,
-            Err(error) if error.is_skippable() => {
-                return Ok(self.repairs.get(&partition).is_some_and(|repair| repair.supersedes(record.offset)));
-            }
+            Err(error) if error.is_skippable() => return Ok(self.is_superseded(partition, record.offset)),
             Err(error) => return Err(error.at(&self.source.topic, partition, record.offset)),
         };
 
@@ -135,6 +133,11 @@ impl<'a> ChangeEvents<'a> {
         self.bytes += event.bytes();
         self.incomplete.insert(place, event);
         self.reservation.resize(self.bytes).map(|()| true)
+    }
+
+    /// Whether a repair has sent the row of an event again, or has deleted it.
+    fn is_superseded(&self, partition: i32, offset: i64) -> bool {
+        self.repairs.get(&partition).is_some_and(|repair| offset < repair.begin && repair.objection.is_none())
     }
 
     /// Whether a truncation removes the rows of its partition. Otherwise a repair does.
@@ -182,8 +185,7 @@ impl<'a> ChangeEvents<'a> {
         let source = self.source;
         let topic = &source.topic;
         for (partition, (offset, truncation)) in &self.truncations {
-            let is_superseded = self.repairs.get(partition).is_some_and(|repair| repair.supersedes(*offset));
-            if *truncation == Truncation::Plain && self.partitions > 1 && !is_superseded {
+            if *truncation == Truncation::Plain && self.partitions > 1 && !self.is_superseded(*partition, *offset) {
                 fail!("offset {offset} of {topic}-{partition}: {UNORDERED}");
             }
         }
@@ -312,7 +314,7 @@ impl Incomplete {
 /// The last repair of each partition whose records are all in its range.
 fn repairs_in(platform: &dyn Platform, table: &Source, ranges: &Ranges) -> Result<BTreeMap<i32, Repair>> {
     let repairs = &platform.services().repairs;
-    repairs.refresh(platform)?;
+    repairs.refresh_for(table, platform)?;
 
     let topic_id = platform.topic_id(&table.topic)?;
     let mut found = BTreeMap::new();

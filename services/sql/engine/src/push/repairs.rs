@@ -32,7 +32,7 @@ impl<'a> RepairState<'a> {
         let mut earlier = BTreeSet::new();
         for source in plan.root.sources().into_iter().filter(|source| source.value.encoding.is_debezium()) {
             tables.insert(source.topic.as_str(), (source, platform.topic_id(&source.topic)?));
-            services.repairs.refresh(platform)?;
+            services.repairs.refresh_for(source, platform)?;
             if extent == Extent::FromNow {
                 earlier.extend(services.repairs.ids(&source.topic));
             }
@@ -61,7 +61,7 @@ impl PushQuery<'_> {
     }
 
     /// The last repair whose records in a partition precede `next_offset`.
-    pub(super) fn find_repair(&self, index: usize, next_offset: i64) -> Option<Repair> {
+    fn find_repair(&self, index: usize, next_offset: i64) -> Option<Repair> {
         let Cursor { topic, partition, .. } = self.subscription.partitions[index];
         let (table, topic_id) = *self.repairs.tables.get(topic)?;
         self.platform.services().repairs.find(table, SourcePosition { topic_id, partition, next_offset })

@@ -80,15 +80,17 @@ fn a_key_that_has_moved_to_another_partition_keeps_its_row() {
 }
 
 #[test]
-fn an_event_that_a_repair_has_superseded_stops_no_query() {
+fn a_plain_query_ignores_an_unreadable_event_that_a_repair_has_superseded() {
     let mut fixture = with_rows(Venue::Interactive);
     fixture.produce("T", 0, Some(r#"{"old_key": 0}"#), Some(br#"{"op": "c", "after": {"n": 0}}"#));
     assert_eq!(fixture.sandbox.take_stops().len(), 1);
 
     send_row(&fixture, 0, 1);
     announce(&fixture, &json!({"begins": [3, 2], "ends": [4, 2]}));
-    fixture.run(&format!("PAUSE {0}; RESUME {0};", fixture.query_of("COPY").id));
-    assert_eq!(rows(&mut fixture), ["0|1"]);
+    assert_eq!(fixture.rows("SELECT * FROM t;"), ["0|1"]);
+
+    // A join may need the row as it was in between.
+    assert!(fixture.try_rows("SELECT * FROM t EMIT CHANGES;").is_err());
 }
 
 #[test]

@@ -10,11 +10,12 @@ use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_serdes::SerdeError;
 use highwater_sql_syntax::ast::{Assert, Asserted, Connector, Control, Explained, Statement};
-use highwater_sql_syntax::{Result, fail, split};
+use highwater_sql_syntax::{Error, Result, fail, split};
 use highwater_streams_engine::{Query, RawRecord, Rows};
 use serde_json::Value;
 
 use crate::fixture::Fixture;
+use crate::repairs::NOTICES_TOPIC;
 use crate::{
     Access, Authority, Catalog, Change, Discard, Feed, LogEntry, NewTopic, Owner, Platform, QueryState, QueryStatus,
     Registry, Sandbox, Services, Session, Settings, TopicInfo,
@@ -136,6 +137,20 @@ fn a_stream_of_inserts_is_denied_before_its_first_row() {
     assert_eq!(error.message, "denied: Write SPARE");
 }
 
+#[test]
+fn a_shell_reads_a_captured_table_only_with_its_repairs_or_on_request() {
+    let declare = "CREATE TABLE c (id INT PRIMARY KEY, n INT) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1";
+    for (permission, properties, is_read) in
+        [("Read __connect-repairs", "", true), ("", ", DELETE_STALE_ROWS=false", true), ("", "", false)]
+    {
+        let platform = Guarded::new(["Create C", "Read C", permission].into());
+        platform.execute(&format!("{declare}{properties});")).unwrap();
+        for query in ["SELECT * FROM c;", "SELECT * FROM c EMIT CHANGES;"] {
+            assert_eq!(platform.execute(query).is_ok(), is_read, "{query} with {permission}{properties}");
+        }
+    }
+}
+
 fn check(text: &str, needs: &'static str) {
     let needs: BTreeSet<_> = needs.split_terminator(", ").collect();
     let is_available = !needs.contains("a shell") && !needs.contains("owners");
@@ -255,6 +270,9 @@ impl Platform for Guarded {
     }
 
     fn topics(&self, only: Option<&str>) -> Result<BTreeMap<String, TopicInfo>> {
+        if only == Some(NOTICES_TOPIC) {
+            self.guard.require("Read", NOTICES_TOPIC).map_err(|error| Error::denied(error.message))?;
+        }
         self.sandbox.topics(only)
     }
 

@@ -70,7 +70,7 @@ impl LoggedCommit {
         Some(record(&layout.names[log], key, serde_json::to_vec(&commit).expect("its keys are strings")))
     }
 
-    /// Whether a record of the log with this key is one.
+    /// Whether a key of the log is that of a commit.
     pub fn is_key(key: &[u8]) -> bool {
         key.starts_with(b"task/")
     }

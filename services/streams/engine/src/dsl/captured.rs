@@ -93,7 +93,6 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
         complete: fn(W, Option<W>) -> W,
     ) -> Stream<K, Option<W>> {
         let store = self.builder.store(name, Shape::Plain, "captured rows");
-        let source = self.node;
         let updates: Stream<K, Option<W>> = self.then(&format!("table {name}"), &[store], move |cx, node, record| {
             let Record { key, value: event, timestamp } = record;
             let row_key = if key.is_null() { None } else { Some(join(&[ROW, &cx.bytes(&key)?])) };
@@ -107,12 +106,7 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
 
             let old_note = cx.get::<Vec<u8>>(store, NOTE)?.map(|(note, _)| note).unwrap_or_default();
             let mut note = old_note.clone();
-            let change = match decide(event, &previous, partitions, &mut note) {
-                Err(error) if error.kind() == ErrorKind::Record && cx.is_superseded(source, fetched.offset) => {
-                    return Ok(());
-                }
-                outcome => outcome?,
-            };
+            let change = decide(event, &previous, partitions, &mut note)?;
             if note != old_note {
                 cx.put(store, Blob::from_slice(NOTE), Some(&note), timestamp)?;
             }
@@ -133,7 +127,7 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
             }
         });
 
-        let topic = self.builder.0.borrow().graph.source(source).topic;
+        let topic = self.builder.0.borrow().graph.source(self.node).topic;
         let node = updates.node;
         let on_skip = move |cx: &mut Context<'_>, record: &Fetched| -> Result<()> {
             let Some((key, row)) = skipped(cx.partition, record)? else { return Ok(()) };
@@ -142,7 +136,7 @@ impl<K: Data, V: Clone + 'static> Stream<K, V> {
             let place = (cx.shared.layout.short_id(topic), record.offset);
             keep_skipped(cx, store, &row_key, StoredRow { place, row }, record.timestamp)
         };
-        self.builder.edit(source, |edited| {
+        self.builder.edit(self.node, |edited| {
             let source = edited.source.as_mut().expect("events come from a source");
             source.on_skip = Some(Box::new(on_skip));
             source.delete_stale =

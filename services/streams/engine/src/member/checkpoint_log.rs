@@ -77,9 +77,9 @@ impl CheckpointLog {
         let reader = self.reader.as_mut().expect("the partition is its reader's");
         match event {
             Event::Fetched { records, .. } => {
-                for record in
-                    records.into_iter().filter(|record| record.key.as_deref().is_some_and(LoggedCommit::is_key))
-                {
+                let commits =
+                    records.into_iter().filter(|record| record.key.as_deref().is_some_and(LoggedCommit::is_key));
+                for record in commits {
                     // Copies, since a slice would keep its whole response in memory.
                     let value = Bytes::copy_from_slice(&record.value.unwrap_or_default());
                     reader.latest.insert(record.key.unwrap_or_default().to_vec(), (record.offset, value));

@@ -6,7 +6,6 @@
 use super::Task;
 use crate::context::{Context, Shared};
 use crate::dsl::{Repair, SourcePosition};
-use crate::topology::NodeId;
 use crate::{Error, Fault, Remedy, Result};
 
 /// A pass over the rows of one input.
@@ -59,23 +58,7 @@ impl Task {
     }
 }
 
-impl Context<'_> {
-    /// Whether a repair sends the row of an event again or deletes it, so that the event is not needed if it fails.
-    pub(crate) fn is_superseded(&self, source: NodeId, offset: i64) -> bool {
-        let source = self.shared.graph.source(source);
-        let Some(find) = source.find_repair.as_ref().filter(|_| source.delete_stale.is_some()) else { return false };
-        let topic_id = self.shared.layout.ids[source.topic];
-        let position = SourcePosition { topic_id, partition: self.partition, next_offset: i64::MAX };
-        find(position).is_some_and(|repair| repair.supersedes(offset))
-    }
-}
-
 impl Repair {
-    /// Whether it makes an event of its partition irrelevant.
-    pub fn supersedes(&self, offset: i64) -> bool {
-        offset < self.begin && self.objection.is_none()
-    }
-
     /// Fails if it has an objection to deleting rows.
     pub(crate) fn check_consent(&self) -> Result<()> {
         let Some(objection) = &self.objection else { return Ok(()) };
