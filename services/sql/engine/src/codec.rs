@@ -148,7 +148,8 @@ impl Codec {
             return Ok(());
         }
         Err(SerdeError::new(format!(
-            "it has the fields ({:.200}): declare exactly these as PRIMARY KEY. If the key has changed, also run `highwater connect snapshot --repair`, and skip the older events",
+            "it has the fields ({:.200}): declare exactly these as PRIMARY KEY. If the key has changed, also run \
+             `highwater connect snapshot --repair`, and skip the older events",
             fields.join(", ")
         )))
     }

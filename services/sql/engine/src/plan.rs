@@ -71,14 +71,15 @@ pub(crate) struct Layout {
     /// Whether an outer join without a `GRACE PERIOD` keeps its rows for as long as an inner one.
     #[serde(default)]
     pub keeps_outer_rows: bool,
-    /// The topics of the tables that may have keys in several partitions, and have a `TIMESTAMP` column or Debezium's events.
+    /// The topics of the tables whose keys may be in several partitions, if they have a `TIMESTAMP` column or are
+    /// captured.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub scattered_tables: BTreeSet<String>,
     /// Whether it stores the rows of tables on Debezium's topics, for truncations and for values that are not repeated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_captured_rows: bool,
-    /// For each of Debezium's topics: the timestamp of its newest event at the query's start. A later event must not seem
-    /// to have renamed a column.
+    /// For each of Debezium's topics: the timestamp of its newest event at the query's start. A later event must
+    /// not seem to have renamed a column.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checked_events: BTreeMap<String, i64>,
     /// Whether the rows in its repartitions name their source records, which are then their dead letters.

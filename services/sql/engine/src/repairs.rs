@@ -1,8 +1,8 @@
 //! The repairs of captured tables, from the notices that Connect's workers write.
 //!
-//! After a `TRUNCATE` or a migration, capture sends a table's rows again. A notice then says where those records begin and
-//! end in each partition. A row whose last event precedes them is *stale*, and is deleted by a reader that has reached
-//! their end.
+//! After a `TRUNCATE` or a migration, capture sends a table's rows again. A notice then says where those records
+//! begin and end in each partition. A row whose last event precedes them is *stale*, and is deleted by a reader that
+//! has reached their end.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -189,8 +189,8 @@ impl<'a> ChangeEvents<'a> {
                 fail!("offset {offset} of {topic}-{partition}: {UNORDERED}");
             }
         }
-        if let Some(objection) =
-            self.contested.first().and_then(|(partition, _)| self.repairs[partition].objection.as_ref())
+        if let Some((partition, _)) = self.contested.first()
+            && let Some(objection) = &self.repairs[partition].objection
         {
             fail!("{objection}");
         }
@@ -295,10 +295,8 @@ impl Incomplete {
             let value = row.and_then(|row| row.get(at));
             let is_wanted = is_placeholder(column) && !value.is_some_and(is_placeholder);
             if is_wanted && self.previous.get(&at).is_none_or(is_superseded) {
-                self.previous.insert(
-                    at,
-                    Previous { partition, timestamp, value: value.filter(|value| !is_null(value)).cloned() },
-                );
+                let value = value.filter(|value| !is_null(value)).cloned();
+                self.previous.insert(at, Previous { partition, timestamp, value });
             }
         }
     }

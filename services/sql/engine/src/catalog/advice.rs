@@ -90,8 +90,8 @@ impl PersistentQuery {
             // The new query finds no large value of a key that has moved.
             _ if fault == Fault::PartitionsChanged && self.plan().is_ok_and(|plan| plan.reads_change_events()) => {
                 format!(
-                    "send the table's rows again with `highwater connect snapshot`, and let the new query skip the earlier \
-                 updates that lack a large value. Then, {}",
+                    "send the table's rows again with `highwater connect snapshot`, and let the new query skip the \
+                 earlier updates that lack a large value. Then, {}",
                     self.how_to_start_over()
                 )
             }

@@ -31,8 +31,8 @@ pub(crate) const UNAVAILABLE: &str = "the update does not repeat a large value, 
 pub(crate) const UNORDERED: &str = "a truncation in one of several partitions does not say which rows of the others it \
     removes. Send the table again with `highwater connect snapshot --replace`";
 /// For the persistent queries that earlier releases have started.
-pub(crate) const NO_ROWS_KEPT: &str = "the change needs the table's earlier rows, which this query does not keep. Create \
-    it anew, in a queries file with another name and topic, after SET 'highwater.debezium.keep.rows' = 'true'";
+pub(crate) const NO_ROWS_KEPT: &str = "the change needs the table's earlier rows, which this query does not keep. \
+    Create it anew, in a queries file with another name and topic, after SET 'highwater.debezium.keep.rows' = 'true'";
 
 /// From the year 10001 to below PostgreSQL's `infinity`. Microseconds since 1978 end up here if no schema names the unit.
 const IMPLAUSIBLE_MS: Range<u64> = 253_433_923_200_000..9_000_000_000_000_000;

@@ -8,7 +8,8 @@ const COPY: &str = "CREATE OR REPLACE TABLE copy WITH (VALUE_FORMAT='JSON') AS S
 
 fn declaration(properties: &str) -> String {
     format!(
-        "CREATE OR REPLACE TABLE t (id INT PRIMARY KEY, n INT) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=2{properties});"
+        "CREATE OR REPLACE TABLE t (id INT PRIMARY KEY, n INT)
+           WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=2{properties});"
     )
 }
 

@@ -112,7 +112,8 @@ fn check_sink(
         && !topics::filled_partitions(context.platform, &sink.topic, sink.partitions)?.is_empty();
     if has_rows && !is_accepted {
         let problem = format!(
-            "the table would mix the rows of two definitions, since {} is new or was edited, and the topic {} has records",
+            "the table would mix the rows of two definitions, since {} is new or was edited, and the topic {} has \
+             records",
             query.id, sink.topic
         );
         if !choices.has_started(&query.id)? {

@@ -5,8 +5,8 @@
 //!
 //! The hash of each key is written to the checkpoint log, and a record fails if its key is there with another partition.
 //! That ends once one of those partitioners explains too many keys to be chance. It is then *proven*, as that of a
-//! repartition is from the start, and a record fails unless it fits. No other partitioner is ever proven, so its keys are
-//! logged up to a limit.
+//! repartition is from the start, and a record fails unless it fits. No other partitioner is ever proven, so its keys
+//! are logged up to a limit.
 //!
 //! librdkafka places the empty key at random. It shows no partitioner, and is always logged.
 //!

@@ -1,7 +1,7 @@
 //! The first snapshot after a reset of the offsets is a [repair](super::repair) of the tables that it reads.
 //!
-//! A reset leaves no offset, so its lasting warning tells the next task that this is no first start. A new connector must
-//! not repair, since its topics may have the rows of another one.
+//! A reset leaves no offset, so its lasting warning tells the next task that this is no first start. A new connector
+//! must not repair, since its topics may have the rows of another one.
 
 use highwater_connect_api::{Context, WarningKind};
 

@@ -26,7 +26,7 @@ use crate::topics::{self, Edge};
 use crate::{Plan, Platform, Source};
 
 const IF_RENAMED: &str =
-    "If it was renamed, declare its new name for a new query. Debezium itself also needs a snapshot";
+    "If it was renamed, declare the new name for a new query, and let Debezium's own connector take a snapshot";
 
 /// The columns of a table on Debezium's topic.
 pub(crate) struct ColumnNames {
@@ -105,8 +105,9 @@ impl Presence {
 
         // A query that reads both names of a column loses nothing.
         let changes = || self.flags.iter().zip(earlier.iter());
-        let gained = changes().filter(|(has, had)| has > had).count();
-        if gained > 0 && gained >= changes().filter(|(has, had)| has < had).count() {
+        let gains = changes().filter(|(has, had)| has > had).count();
+        let losses = changes().filter(|(has, had)| has < had).count();
+        if gains >= losses {
             earlier.clone_from(&self.flags);
             return Ok(());
         }
@@ -114,7 +115,8 @@ impl Presence {
         let lost = changes().position(|(has, had)| has < had);
         match lost.filter(|_| self.has_schema || self.undeclared.is_some()) {
             Some(at) => Err(streams::Error::record(format_args!(
-                "it no longer has the field {}. If the column was dropped, create the query again without it. {IF_RENAMED}",
+                "it no longer has the field {}. If the column was dropped, create the query again without it. \
+                 {IF_RENAMED}",
                 self.names.used[at]
             ))),
             None => Ok(()),

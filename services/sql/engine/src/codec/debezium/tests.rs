@@ -256,7 +256,8 @@ fn a_key_with_other_fields_than_the_primary_key_stops_the_queries() {
     for key in [json!({"a": 1, "c": 3}), json!({"a": 1, "b": 1, "c": 3}), json!({"a": 1}), with_schema] {
         let mut fixture = Fixture::default();
         fixture.run(
-            "CREATE TABLE t (a INT PRIMARY KEY, b INT PRIMARY KEY, v INT) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1);
+            "CREATE TABLE t (a INT PRIMARY KEY, b INT PRIMARY KEY, v INT)
+               WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1);
              CREATE TABLE copy WITH (FORMAT='JSON') AS SELECT * FROM t;",
         );
         let event = br#"{"op": "c", "after": {"v": 1}}"#;

@@ -114,7 +114,7 @@ impl KeyHomes {
                 return Err(error.with_kind(ErrorKind::Record));
             }
 
-            // An older conflict is with what another task has taken since the start. The commit finds it, and rolls back.
+            // An older conflict is with what another task has taken since the start, and the commit rolls that back.
             if homes.conflicts_with(after) && !homes.conflicts_with(before) {
                 let error = misplaced(shared, group, "its key shows a second partitioner");
                 return Err(error.with_kind(ErrorKind::Record));
