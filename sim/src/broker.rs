@@ -55,6 +55,10 @@ pub struct Broker {
     pub host: usize,
     /// Whether an operator has put a new master key in front of its first one.
     pub has_new_master_key: bool,
+    /// Whether it has lost its metadata log, and has not been ready since.
+    pub is_rejoining: bool,
+    /// The partitions that its new metadata did not have then. It cannot prove that they have left, and keeps them.
+    pub orphans: BTreeSet<PartitionId>,
     /// How many shards own partitions.
     pub shards: u16,
     /// Its resources.
@@ -197,6 +201,8 @@ impl Broker {
             config_forgotten: config(index, options, at_first),
             host: index + 1,
             has_new_master_key: false,
+            is_rejoining: false,
+            orphans: BTreeSet::new(),
             shards: options.shards,
             limits: options.limits,
             disk,

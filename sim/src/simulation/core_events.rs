@@ -11,6 +11,7 @@ use highwater_core::metadata::OFFSETS_TOPIC;
 
 use super::Environment;
 use super::checks::encryption::RetiredKeys;
+use super::checks::leftovers::note_stray;
 use super::checks::membership::judge_removal;
 use super::checks::shutdown::ShutdownCheck;
 use super::losses::{judge_loss, judge_return};
@@ -56,6 +57,8 @@ impl CoreEvents {
             CoreEvent::Ready => {
                 process.ready += 1;
                 note_ready(env, index);
+                let broker = &mut env.brokers[index];
+                broker.is_rejoining &= !broker.is_ready();
             }
             CoreEvent::LogRecovered { bytes_truncated, .. } if *bytes_truncated > 0 => {
                 env.outcome.branch("torn tail truncated");
@@ -94,9 +97,15 @@ impl CoreEvents {
             CoreEvent::ConnectionClosed { .. } => env.outcome.branch("connection closed by the broker"),
             CoreEvent::ReplicaLost { partition, .. } => judge_loss(env, index, *partition),
             CoreEvent::DirectoryUntrusted => env.outcome.branch("data directory untrusted"),
-            CoreEvent::MembershipLost => env.outcome.branch("metadata log lost"),
+            CoreEvent::MembershipLost => {
+                env.outcome.branch("metadata log lost");
+                env.brokers[index].is_rejoining = true;
+            }
             CoreEvent::OldDirectoryRemoved { .. } => env.outcome.branch("old directory removed"),
-            CoreEvent::StrayDirectory { .. } => env.outcome.branch("stray directory"),
+            CoreEvent::StrayDirectory { path } => {
+                env.outcome.branch("stray directory");
+                note_stray(&mut env.brokers[index], path);
+            }
             CoreEvent::CoordinatorLoaded { .. } => {
                 env.outcome.branch("group coordinator loaded");
                 // Its predecessor may have run on this very broker until now, in an epoch that was over.

@@ -2,7 +2,8 @@
 //!
 //! Properties:
 //! * **NothingLeftBehind**: in the end no disk holds a partition that its broker once knew and is no longer assigned.
-//!   An unregistered broker returns as a new quorum member, and is exempt.
+//!   An unregistered broker returns as a new quorum member, and is exempt. So is a partition that has left while its
+//!   broker had no metadata log.
 
 use std::collections::BTreeSet;
 
@@ -24,11 +25,19 @@ pub fn judge_remains(brokers: &[Broker], oracle: &mut Oracle) {
         let id = BrokerId(index as i32 + 1);
         let has_left =
             |partition: &PartitionId| newest.partition(*partition).is_none_or(|row| !row.replicas.contains(&id));
-        if let Some(partition) = known_partitions(&mut broker.disk.clone()).into_iter().find(has_left) {
+        let kept = known_partitions(&mut broker.disk.clone());
+        if let Some(partition) = kept.difference(&broker.orphans).copied().find(has_left) {
             let witness =
                 format!("broker {id} keeps a directory of partition {partition}, which is no longer assigned to it");
             return oracle.violate(Violation { property: "NothingLeftBehind", witness });
         }
+    }
+}
+
+/// A broker has reported a directory that its metadata does not know.
+pub fn note_stray(broker: &mut Broker, path: &str) {
+    if broker.is_rejoining {
+        broker.orphans.extend(path.rsplit('/').next().and_then(directory::parse));
     }
 }
 
