@@ -15,6 +15,7 @@ mod assignment;
 mod checkpoint_log;
 mod client_clock;
 mod commit;
+mod damage;
 mod destinations;
 mod diagnosis;
 mod group;

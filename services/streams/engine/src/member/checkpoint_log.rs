@@ -13,6 +13,7 @@ use bytes::Bytes;
 use highwater_base::time::Instant;
 use highwater_client_machine::{Client, ConsumeError, Event, Operation, Position, TopicPartition};
 
+use super::damage::DamagedReads;
 use super::replicas::Replicas;
 use super::{RETRY_PAUSE, Requests, permanent};
 use crate::Result;
@@ -24,6 +25,7 @@ use crate::error::fail;
 #[derive(Default)]
 pub(super) struct CheckpointLog {
     reader: Option<LogReader>,
+    damaged_reads: DamagedReads,
 }
 
 /// What a task has of the log.
@@ -98,7 +100,11 @@ impl CheckpointLog {
                     replica.lookup.log = LogState::Unread;
                     replica.retry_at = now + RETRY_PAUSE;
                 }
-                check_retriable(&partition, &error)?;
+                if matches!(error, ConsumeError::Damaged { .. }) {
+                    self.damaged_reads.note(now, format_args!("cannot read {partition}: {error}"))?;
+                } else {
+                    check_retriable(&partition, &error)?;
+                }
             }
             _ => {}
         }

@@ -22,10 +22,10 @@ use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::records::Record as Fetched;
 use highwater_wire::{ErrorCode, FetchRequest, Records, Uuid};
 
+use super::damage::DamagedReads;
 use super::{Member, Outbox, Requests, permanent, shared_of};
 use crate::Result;
 use crate::context::{PendingLetter, SourceKey};
-use crate::error::fail;
 use crate::layout::Layout;
 use crate::topology::TopicId;
 
@@ -51,6 +51,7 @@ pub(super) struct SourceReader {
     /// The record for which the last fetch was out of range.
     out_of_range: Option<SourceKey>,
     retry_at: Instant,
+    damaged_reads: DamagedReads,
 }
 
 #[derive(Clone, Copy)]
@@ -83,7 +84,7 @@ impl Member {
         let (_, question, source) = self.source_reader.asked.take().expect("the response is to its request");
         let (topic, partition, offset) = source;
 
-        let Some(excerpt) = self.source_reader.handle_response(question, source, answer, shared.layout)? else {
+        let Some(excerpt) = self.source_reader.handle_response(now, question, source, answer, shared.layout)? else {
             self.source_reader.leaders.clear();
             self.source_reader.retry_at = now + RETRY_PAUSE;
             let name = &shared.layout.names[topic];
@@ -149,6 +150,7 @@ impl SourceReader {
     /// Returns `None` if the request has failed, and may succeed later.
     fn handle_response(
         &mut self,
+        now: Instant,
         question: Question,
         source: SourceKey,
         answer: Option<&Answer>,
@@ -157,7 +159,7 @@ impl SourceReader {
         let Some(answer) = answer else { return Ok(None) };
         match question {
             Question::Leaders => Ok(self.handle_metadata(source, answer)),
-            Question::Records => self.handle_fetch(source, answer, layout),
+            Question::Records => self.handle_fetch(now, source, answer, layout),
             Question::LogStart => Ok(deleted_offsets(source, answer)),
         }
     }
@@ -170,7 +172,13 @@ impl SourceReader {
         self.leaders.contains_key(&(topic, partition)).then(Excerpt::default)
     }
 
-    fn handle_fetch(&mut self, source: SourceKey, answer: &Answer, layout: &Layout) -> Result<Option<Excerpt>> {
+    fn handle_fetch(
+        &mut self,
+        now: Instant,
+        source: SourceKey,
+        answer: &Answer,
+        layout: &Layout,
+    ) -> Result<Option<Excerpt>> {
         let (topic, partition, offset) = source;
         let Ok(response) = answer.decode::<FetchRequest>() else { return Ok(None) };
         let Some(row) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
@@ -188,7 +196,7 @@ impl SourceReader {
         // The task before the repartition has read the record, so it is committed.
         let decoded = match decode_fetched(bytes, Offset(offset), Isolation::ReadUncommitted, &[]) {
             Ok(decoded) => decoded,
-            Err(error) => fail!(Topic, "{about}: {error}"),
+            Err(error) => return self.damaged_reads.note(now, format_args!("{about}: {error}")).map(|()| None),
         };
         let offsets = offset..decoded.next_offset.0;
         Ok((!offsets.is_empty()).then_some(Excerpt { offsets, records: decoded.records }))

@@ -26,12 +26,12 @@ use highwater_wire::fetch::{FetchPartition, FetchTopic};
 use highwater_wire::list_offsets::ListOffsetsRequest;
 use highwater_wire::{ErrorCode, FetchRequest, Records, Uuid};
 
+use super::damage::DamagedReads;
 use super::writer::{Transaction, Writer};
 use super::{REVIEW_INTERVAL, Requests, permanent};
 use crate::Result;
 use crate::checkpoint::{LoggedCommit, LoggedKeys};
 use crate::context::{Output, Shared};
-use crate::error::fail;
 use crate::layout::{Layout, TaskId};
 use crate::task::KeyHomes;
 use crate::topology::TopicId;
@@ -51,6 +51,7 @@ pub(super) struct PeerPlacements {
     position: Option<Offset>,
     request: Option<CommandId>,
     retry_at: Instant,
+    damaged_reads: DamagedReads,
 }
 
 impl PeerPlacements {
@@ -92,7 +93,7 @@ impl PeerPlacements {
         let name = &*shared.layout.names[log_of(shared)];
         let has_succeeded = match (answer, self.position) {
             (Some(answer), None) => self.handle_log_start(answer, name)?,
-            (Some(answer), Some(position)) => self.handle_fetch(answer, position, name)?,
+            (Some(answer), Some(position)) => self.handle_fetch(now, answer, position, name)?,
             (None, _) => false,
         };
         if !has_succeeded {
@@ -131,7 +132,7 @@ impl PeerPlacements {
     }
 
     /// Returns whether the request has succeeded.
-    fn handle_fetch(&mut self, answer: &Answer, position: Offset, name: &str) -> Result<bool> {
+    fn handle_fetch(&mut self, now: Instant, answer: &Answer, position: Offset, name: &str) -> Result<bool> {
         let Ok(response) = answer.decode::<FetchRequest>() else { return Ok(false) };
         let Some(row) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
             return Ok(false);
@@ -146,7 +147,9 @@ impl PeerPlacements {
         let aborted = row.aborted_transactions.as_deref().unwrap_or_default();
         let decoded = match decode_fetched(bytes, position, Isolation::ReadCommitted, aborted) {
             Ok(decoded) => decoded,
-            Err(error) => fail!(Topic, "cannot read {name}: {error}"),
+            Err(error) => {
+                return self.damaged_reads.note(now, format_args!("cannot read {name}: {error}")).map(|()| false);
+            }
         };
         for record in decoded.records {
             let key = record.key.unwrap_or_default();
