@@ -8,8 +8,9 @@ INSERT INTO raw VALUES
   ('{"id":2}', '{"before":{"id":2},"after":null,"op":"d"}'),
   ('{"schema":{"type":"struct","fields":[{"field":"id","type":"int32"}]},"payload":{"id":3}}',
    '{"schema":{"type":"struct","fields":[{"field":"op","type":"string"},{"field":"after","type":"struct","fields":[
+      {"field":"op","type":"string","optional":true},
       {"field":"price","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}]}]},
-     "payload":{"after":{"price":"AQA="},"op":"c"}}');
+     "payload":{"after":{"op":null,"price":"AQA="},"op":"c"}}');
 SELECT * FROM items;
 --> ID | OP | PRICE
 --> 1 | buy | 2.50
@@ -55,8 +56,9 @@ CREATE TABLE bad WITH (value_format='debezium_json') AS SELECT * FROM users;
 CREATE STREAM bad (id INT) WITH (kafka_topic='items', value_format='debezium_json');
 --> error: Debezium's formats are for the values of a table; a stream declares the fields of the events
 -- Without a schema, nothing says that a timestamp is in microseconds.
-CREATE TABLE times (id INT PRIMARY KEY, made TIMESTAMP) WITH (kafka_topic='items', value_format='debezium_json');
-INSERT INTO raw VALUES ('{"id":5}', '{"after":{"made":1792800000000000},"op":"c"}');
+CREATE STREAM raw_times (k STRING KEY, v STRING) WITH (kafka_topic='times', format='kafka', partitions=1);
+CREATE TABLE times (id INT PRIMARY KEY, made TIMESTAMP) WITH (kafka_topic='times', value_format='debezium_json');
+INSERT INTO raw_times VALUES ('{"id":5}', '{"after":{"made":1792800000000000},"op":"c"}');
 SELECT made FROM times WHERE id = 5;
 --> MADE
---> error: offset 6 of items-0: the value: a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas. To leave such records out, run SET 'highwater.on.error' = 'skip';
+--> error: offset 0 of times-0: the value: a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas. To leave such records out, run SET 'highwater.on.error' = 'skip';
