@@ -26,6 +26,8 @@ struct Letter {
     sum: i64,
     /// The lowest and the highest timestamp of a partial aggregate.
     times: Option<(i64, i64)>,
+    /// The group of a partial aggregate. Records of two groups can have the same sum and timestamps.
+    group: Option<String>,
 }
 
 impl Pause {
@@ -140,7 +142,7 @@ impl Letter {
     fn parse(letter: &RawRecord) -> Option<Self> {
         let value = letter.value.as_deref()?;
         let topic = header(letter, "topic")?;
-        let single = |number| Self { count: 1, sum: number, times: None };
+        let single = |number| Self { count: 1, sum: number, times: None, group: None };
         if !topic.ends_with("-repartition") {
             return number_in(str::from_utf8(value).ok()?).map(single);
         }
@@ -149,7 +151,8 @@ impl Letter {
         if topic.ends_with("-partials-repartition") {
             let partial = Partial::<(i64, i64)>::decode(value).ok()?;
             let (count, sum) = partial.aggregate?;
-            Some(Self { count: count as usize, sum, times: Some((partial.first, partial.last)) })
+            let group = str::from_utf8(letter.key.as_deref()?).ok()?.to_owned();
+            Some(Self { count: count as usize, sum, times: Some((partial.first, partial.last)), group: Some(group) })
         } else {
             i64::decode(value).ok().map(single)
         }
@@ -165,6 +168,7 @@ impl Letter {
                 groups.entry(key).or_default().push((number, event.time));
             }
         }
+        groups.retain(|key, _| self.group.as_deref().is_none_or(|group| group == *key));
 
         let is_match = |run: &&[(i64, i64)]| {
             let times = run.iter().map(|(_, time)| *time);
