@@ -1,4 +1,8 @@
 """Names that become equal in topics and fields."""
+import json
+
+from harness import wait_for
+from servers import consume
 
 
 def colliding_names_raise_warnings(it):
@@ -8,4 +12,20 @@ def colliding_names_raise_warnings(it):
     it.expect_warnings("omitted_column", {"public.a_b"})
 
 
-CHECKS = [colliding_names_raise_warnings]
+def a_truncation_spares_the_rows_of_another_connector(it):
+    it.sql('CREATE TABLE "a b" (id int PRIMARY KEY); CREATE TABLE a_b (id int PRIMARY KEY)')
+    it.sql('INSERT INTO "a b" VALUES (1); INSERT INTO a_b VALUES (2)')
+    it.start({"table.include.list": "public.a b", "skipped.operations": "none"})
+    it.expect("a_b", [("r", 1)])
+    it.start({"table.include.list": "public.a_b", "topic.prefix": "db", "slot.name": "other",
+              "publication.name": "other"}, name="other")
+    wait_for("the other's topic", lambda: it.worker.call("GET", "/connectors/other/topics")["other"]["topics"])
+
+    it.sql('TRUNCATE "a b"')
+    wait_for("the truncation", lambda: len(it.events("a_b")) == 3)
+    doubt = "another connector writes to the topic"
+    assert json.loads(consume(it.bootstrap, "__connect-repairs")[-1].value())["doubt"] == doubt
+    assert ("__highwater.doubt", doubt.encode()) in consume(it.bootstrap, "db.public.a_b")[-1].headers()
+
+
+CHECKS = [colliding_names_raise_warnings, a_truncation_spares_the_rows_of_another_connector]

@@ -39,6 +39,8 @@ pub(crate) struct Link {
 pub(crate) enum Request {
     /// A source task has fenced its predecessors, and needs its offsets.
     Offsets(oneshot::Sender<Result<ConnectorOffsets>>),
+    /// A source task asks whether another connector writes to a topic.
+    HasOtherWriter(Arc<str>, oneshot::Sender<bool>),
     Started,
     Log(Level, String),
 }

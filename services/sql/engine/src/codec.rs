@@ -114,7 +114,7 @@ impl Codec {
     }
 
     /// The columns in use. A source that uses none takes any bytes.
-    #[inline]
+    #[inline(always)]
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<Value>> {
         if self.width == 0 {
             return Ok(Vec::new());

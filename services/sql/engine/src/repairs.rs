@@ -5,6 +5,7 @@
 //! has reached their end.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use highwater_client_machine::Position;
@@ -27,6 +28,8 @@ const DENIED_MS: i64 = 60_000;
 pub struct Repairs {
     /// By topic: its last notice, after the one before it for readers that have yet to reach the last.
     notices: Mutex<BTreeMap<String, Vec<Notice>>>,
+    /// Whether the last read has lacked the permission.
+    is_denied: AtomicBool,
     /// Locked during a read.
     cursor: Mutex<Cursor>,
 }
@@ -51,35 +54,38 @@ struct Cursor {
 }
 
 impl Repairs {
-    /// Reads the new notices, with the server's permissions if there is one. Returns false if those lack `Read`.
+    /// Reads the new notices, with the server's permissions if there is one.
     ///
     /// # Errors
     /// The brokers are unavailable.
-    pub fn refresh(&self, platform: &dyn Platform) -> Result<bool> {
+    pub fn refresh(&self, platform: &dyn Platform) -> Result<()> {
         let platform = platform.server().map_or(platform, |server| server);
         let now_ms = platform.services().environment.now_ms();
         let mut cursor = lock(&self.cursor);
         if now_ms < cursor.denied_until_ms {
-            return Ok(false);
+            return Ok(());
         }
 
         match self.read(platform, &mut cursor) {
+            Ok(()) => self.is_denied.store(false, Ordering::Relaxed),
             Err(error) if error.kind == ErrorKind::Denied => {
                 cursor.denied_until_ms = now_ms + DENIED_MS;
-                Ok(false)
+                self.is_denied.store(true, Ordering::Relaxed);
             }
-            outcome => outcome.map(|()| true),
+            Err(error) => return Err(error),
         }
+        Ok(())
     }
 
-    /// Reads the new notices for a statement. A server logs that it may not, but a shell's user would never learn of it.
-    pub(crate) fn refresh_for(&self, table: &Source, platform: &dyn Platform) -> Result<()> {
-        if table.deletes_stale_rows == Some(false) || self.refresh(platform)? || platform.server().is_some() {
+    /// Fails if a table needs the notices, and they are denied. Its own topic does not show that a repair has ended.
+    pub(crate) fn check_readable(&self, table: &Source) -> Result<()> {
+        if table.deletes_stale_rows == Some(false) || !self.is_denied.load(Ordering::Relaxed) {
             return Ok(());
         }
         fail!(
-            "without Read on the topic {NOTICES_TOPIC}, {} may have rows that a repair has deleted. To accept that, \
-             declare it with {DELETE_PROPERTY}=false",
+            "without Read on the topic {NOTICES_TOPIC}, {} may have rows that a repair has deleted. Grant it to the \
+             server, or to the user of a shell without one; that counts within a minute. To keep such rows instead, \
+             declare the table with {DELETE_PROPERTY}=false",
             table.name
         )
     }

@@ -12,7 +12,6 @@ use super::Local;
 use crate::brokers::{Brokers, Context};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-const DENIED: &str = "the server lacks Read on the topic __connect-repairs";
 
 /// Starts a thread that ends with the server.
 pub(super) fn watch(
@@ -29,16 +28,12 @@ pub(super) fn watch(
         let mut has_failed = false;
         while !*stop.borrow() {
             let is_needed = catalog.borrow().as_ref().is_some_and(|catalog| catalog.has_captured_tables());
-            let problem = match is_needed.then(|| context.services.repairs.refresh(&brokers)) {
-                None | Some(Ok(true)) => None,
-                Some(Ok(false)) => Some(DENIED.to_owned()),
-                Some(Err(error)) => Some(error.message),
-            };
+            let outcome = if is_needed { context.services.repairs.refresh(&brokers) } else { Ok(()) };
 
-            if let Some(problem) = problem.as_ref().filter(|_| !has_failed) {
-                warn!(log, "cannot read the repairs of captured tables: {}", one_line(problem));
+            if !has_failed && let Err(error) = &outcome {
+                warn!(log, "cannot read the repairs of captured tables: {}", one_line(&error.message));
             }
-            has_failed = problem.is_some();
+            has_failed = outcome.is_err();
             std::thread::sleep(INTERVAL);
         }
     };

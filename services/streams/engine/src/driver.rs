@@ -305,7 +305,7 @@ impl TestDriver {
     pub fn apply_repairs(&mut self) -> Result<()> {
         let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };
         for (task, _) in &mut self.tasks {
-            task.review_repairs(shared);
+            task.review_repairs(shared)?;
         }
         self.run()
     }

@@ -104,8 +104,8 @@ pub(crate) struct Node {
 type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
 /// Changes the state for a record that has been skipped, after its other effects were undone.
 type SkipHandler = Box<dyn Fn(&mut Context<'_>, &Fetched) -> Result<()> + Send + Sync>;
-/// Returns the last repair whose records precede a position.
-type RepairFinder = Box<dyn Fn(SourcePosition) -> Option<Repair> + Send + Sync>;
+/// Returns the last repair whose records precede a position, or the reason to stop.
+type RepairFinder = Box<dyn Fn(SourcePosition) -> Result<Option<Repair>, String> + Send + Sync>;
 /// Deletes some stale rows from a key on, and returns the key at which to continue.
 type Sweeper = Box<dyn Fn(&mut Context<'_>, &Repair, Option<&[u8]>) -> Result<Option<Vec<u8>>> + Send + Sync>;
 

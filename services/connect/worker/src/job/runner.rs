@@ -1,6 +1,6 @@
 //! The main thread's side of one run of a task: it starts the task's thread and answers its requests.
 
-use highwater_connect_api::{Direction, Error, Result};
+use highwater_connect_api::{Direction, Error, Properties, Result};
 use tokio::sync::{mpsc, watch};
 
 use super::{Job, note_started};
@@ -25,8 +25,7 @@ pub(super) async fn run(
 ) -> Result<()> {
     let (requests, mut received) = mpsc::channel(REQUESTS_MAX);
     let secrets = order.secrets(&*node.host);
-    let connector = order.config.get("connector.class").and_then(|class| node.plugins.connector(class));
-    let is_source = connector.is_some_and(|connector| connector.direction() == Direction::Source);
+    let is_source = is_source(node, &order.config);
     let offsets_lost = node.find(|shared| shared.stores.loss(Store::Offsets));
 
     let task = isolate(&*node.host, &job.to_string(), |host| task::run(host, order, Link { requests, report, stop }));
@@ -34,6 +33,7 @@ pub(super) async fn run(
         while let Some(request) = received.recv().await {
             match request {
                 Request::Offsets(reply) => _ = reply.send(starting_offsets(node, job, &is_current).await),
+                Request::HasOtherWriter(topic, reply) => _ = reply.send(has_other_writer(node, job, &topic)),
                 Request::Started => note_started(node, job, State::Running),
                 Request::Log(level, line) => {
                     node.log(level, Some(&job.connector), format_args!("{job}: {}", secrets.redact(&line)))
@@ -48,6 +48,19 @@ pub(super) async fn run(
         error = offsets_lost, if is_source => Err(error),
         outcome = task => outcome,
     }
+}
+
+fn is_source(node: &Node, config: &Properties) -> bool {
+    let connector = config.get("connector.class").and_then(|class| node.plugins.connector(class));
+    connector.is_some_and(|connector| connector.direction() == Direction::Source)
+}
+
+/// Whether another source connector of the group has used a topic.
+fn has_other_writer(node: &Node, job: &Job, topic: &str) -> bool {
+    let stores = &node.read().stores;
+    let users =
+        stores.statuses.topics.iter().filter(|(name, topics)| **name != job.connector && topics.contains(topic));
+    users.filter_map(|(name, _)| stores.configs.connector(name)).any(|stored| is_source(node, &stored.config))
 }
 
 /// The offsets of a source task whose producer has fenced its predecessors.

@@ -230,12 +230,18 @@ impl Writer<'_> {
         }
         self.open.since.get_or_insert(self.run.host.now().mono);
 
-        let mut records = batch.records.into_iter();
+        let mut records = batch.records.into_iter().peekable();
         let mut written = 0;
         for step in steps {
             self.write_records(records.by_ref().take(step.position.saturating_sub(written))).await?;
             written = written.max(step.position);
-            self.write_repair_step(step).await?;
+
+            let topic = Arc::clone(&step.topic);
+            if let Some(doubt) = self.write_repair_step(step).await?
+                && let Some(truncation) = records.peek_mut().filter(|next| next.topic == topic)
+            {
+                repair::add_doubt(truncation, doubt);
+            }
         }
         self.write_records(records).await?;
 
@@ -268,26 +274,44 @@ impl Writer<'_> {
         self.send(portion).await
     }
 
-    async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<()> {
+    /// Returns the doubt of the notice that it has written, if there is one.
+    async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<Option<String>> {
         // The topic's end has to be past all earlier records.
         self.wait_for_acknowledgements(0).await?;
         let partition = repair::partition_of(&topic);
         let topic = self.pipeline.route(topic)?;
-        let Some(provenance) = end else {
+        let Some(mut provenance) = end else {
             let offset = Begin::find(self.admin()?, &topic).await?.print();
             self.stored.offsets.insert(partition.clone(), offset.clone());
             self.open.offsets.insert(partition, Some(offset));
-            return Ok(());
+            return Ok(None);
         };
 
         let begin = self.stored.offsets.get(&partition).and_then(Begin::parse).ok_or_else(|| {
             Error::config(format_args!("the offset {partition} is missing or invalid"))
                 .with_remedy("Cancel the repair with `highwater connect snapshot --stop`, and request it again.")
         })?;
-        self.announce_repair(&topic, begin, provenance).await
+        let doubt = provenance.doubt.or(self.doubt_about(&topic).await?);
+        provenance.doubt = doubt.clone();
+        self.announce_repair(&topic, begin, provenance).await?;
+        Ok(doubt)
     }
 
-    async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, mut provenance: Provenance) -> Result<()> {
+    /// Why a topic may have wanted rows that a repair does not write again.
+    async fn doubt_about(&self, topic: &Arc<str>) -> Result<Option<String>> {
+        let (reply, has_other_writer) = oneshot::channel();
+        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
+
+        let doubts = [
+            (has_other_writer.await.map_err(Error::failed)?, "another connector writes to the topic"),
+            (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
+            (self.pipeline.has_filter(), "a filter of the source may drop rows"),
+            (tolerates_errors(&self.run.recipe.common), "errors.tolerance lets the source skip rows"),
+        ];
+        Ok(doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned())))
+    }
+
+    async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, provenance: Provenance) -> Result<()> {
         // A topic that does not exist has no copies.
         let end = Begin::find(self.admin()?, topic).await?;
         if end.topic_id.is_none() {
@@ -297,14 +321,6 @@ impl Writer<'_> {
         self.authorize(topic).await?;
         let Run { host, recipe, .. } = self.run;
         notice::ensure_topic(self.admin()?, &recipe.settings).await?;
-
-        let doubts = [
-            (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
-            (self.pipeline.has_filter(), "a filter of the source may drop rows"),
-            (tolerates_errors(&recipe.common), "errors.tolerance lets the source skip rows"),
-        ];
-        let doubt = doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned()));
-        provenance.doubt = provenance.doubt.or(doubt);
 
         let notice = Notice::new((host.random() >> 11).cast_signed(), begin, end, provenance);
         self.acknowledgement(self.producer.produce(vec![notice.record(topic)])).await.map(drop)

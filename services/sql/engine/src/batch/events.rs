@@ -105,8 +105,9 @@ impl<'a> ChangeEvents<'a> {
     /// The caller's memory is used up, or the registry is unavailable.
     pub fn take(&mut self, partition: i32, record: &RawRecord) -> Result<bool> {
         if self.reader.is_truncation(record) {
-            if self.clears(record) {
-                self.truncations.insert(partition, (record.offset, Truncation::of(record)));
+            let truncation = Truncation::of(record);
+            if truncation.clears(self.partitions) {
+                self.truncations.insert(partition, (record.offset, truncation));
                 self.contested.retain(|(other, _)| *other != partition);
             }
             return Ok(true);
@@ -138,11 +139,6 @@ impl<'a> ChangeEvents<'a> {
     /// Whether a repair has sent the row of an event again, or has deleted it.
     fn is_superseded(&self, partition: i32, offset: i64) -> bool {
         self.repairs.get(&partition).is_some_and(|repair| offset < repair.begin && repair.objection.is_none())
-    }
-
-    /// Whether a truncation removes the rows of its partition. Otherwise a repair does.
-    fn clears(&self, truncation: &RawRecord) -> bool {
-        self.partitions == 1 || Truncation::of(truncation) != Truncation::Announced
     }
 
     fn follow_contested(&mut self, partition: i32, offset: i64, key: &[u8], has_row: bool) -> Result<()> {
@@ -239,7 +235,7 @@ impl<'a> ChangeEvents<'a> {
             for record in &records {
                 if !self.reader.is_truncation(record) {
                     self.add_previous(partition, record);
-                } else if self.clears(record) {
+                } else if Truncation::of(record).clears(self.partitions) {
                     self.truncate_previous(partition, record);
                 }
             }
@@ -312,7 +308,8 @@ impl Incomplete {
 /// The last repair of each partition whose records are all in its range.
 fn repairs_in(platform: &dyn Platform, table: &Source, ranges: &Ranges) -> Result<BTreeMap<i32, Repair>> {
     let repairs = &platform.services().repairs;
-    repairs.refresh_for(table, platform)?;
+    repairs.refresh(platform)?;
+    repairs.check_readable(table)?;
 
     let topic_id = platform.topic_id(&table.topic)?;
     let mut found = BTreeMap::new();

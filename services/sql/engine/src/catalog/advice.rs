@@ -54,7 +54,9 @@ impl PersistentQuery {
     fn advice(&self, fault: Fault, remedy: &Remedy, group: &str) -> String {
         match remedy {
             _ if fault == Fault::RepairBlocked => {
-                "a new declaration counts once the query's statement is run again with CREATE OR REPLACE".to_owned()
+                "the query tries again by itself, and takes a new declaration when its statement is run with CREATE OR \
+                 REPLACE"
+                    .to_owned()
             }
             Remedy::Restart => "the query starts again by itself".to_owned(),
             // An empty topic would lack the rows that the query has written.

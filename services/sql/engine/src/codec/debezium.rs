@@ -58,6 +58,8 @@ pub(crate) enum Truncation {
     OfReplacement,
     /// The notice of a repair follows.
     Announced,
+    /// The same, and the topic may have rows that must stay, such as another connector's.
+    Doubted,
     /// Nothing does.
     Plain,
 }
@@ -76,10 +78,9 @@ impl Event {
         }
 
         match self {
-            Self::Truncation(_) if partitions == 1 => Ok(CapturedChange::Clear),
-            Self::Truncation(Truncation::OfReplacement) => Ok(CapturedChange::Clear),
-            Self::Truncation(Truncation::Announced) => Ok(CapturedChange::Nothing),
-            Self::Truncation(Truncation::Plain) => Err(streams::Error::record(UNORDERED)),
+            Self::Truncation(Truncation::Plain) if partitions > 1 => Err(streams::Error::record(UNORDERED)),
+            Self::Truncation(truncation) if truncation.clears(partitions) => Ok(CapturedChange::Clear),
+            Self::Truncation(_) => Ok(CapturedChange::Nothing),
             Self::Update { row: Some(row), is_refilling, .. } if row.0.iter().any(is_placeholder) => {
                 let row = filled(row, previous()?);
                 let is_complete = !row.0.iter().any(is_placeholder);
@@ -97,10 +98,21 @@ impl Truncation {
     pub fn of(record: &RawRecord) -> Self {
         if has_header(record, "__highwater.replace") {
             Self::OfReplacement
+        } else if has_header(record, "__highwater.doubt") {
+            Self::Doubted
         } else if has_header(record, "__highwater.announced") {
             Self::Announced
         } else {
             Self::Plain
+        }
+    }
+
+    /// Whether it removes the rows of its partition, of which its topic has `partitions`. Otherwise a repair decides.
+    pub fn clears(self, partitions: i32) -> bool {
+        match self {
+            Self::OfReplacement | Self::Plain => true,
+            Self::Announced => partitions == 1,
+            Self::Doubted => false,
         }
     }
 }

@@ -32,7 +32,8 @@ impl<'a> RepairState<'a> {
         let mut earlier = BTreeSet::new();
         for source in plan.root.sources().into_iter().filter(|source| source.value.encoding.is_debezium()) {
             tables.insert(source.topic.as_str(), (source, platform.topic_id(&source.topic)?));
-            services.repairs.refresh_for(source, platform)?;
+            services.repairs.refresh(platform)?;
+            services.repairs.check_readable(source)?;
             if extent == Extent::FromNow {
                 earlier.extend(services.repairs.ids(&source.topic));
             }
@@ -51,7 +52,12 @@ impl PushQuery<'_> {
         }
         self.repairs.refreshed_at_ms = now_ms;
 
-        self.platform.services().repairs.refresh(self.platform)?;
+        let repairs = &self.platform.services().repairs;
+        repairs.refresh(self.platform)?;
+        for (table, _) in self.repairs.tables.values() {
+            repairs.check_readable(table)?;
+        }
+
         for index in 0..self.merge.input_count() {
             if self.repairs.tables.contains_key(self.subscription.partitions[index].topic) {
                 self.enqueue(index, &[])?;

@@ -142,6 +142,28 @@ fn a_doubt_stops_the_queries_at_a_stale_row_until_the_table_decides() {
     }
 }
 
+/// It emptied a table of one partition, also of another connector's rows.
+#[test]
+fn a_truncation_with_a_doubt_deletes_no_row_unasked() {
+    let mut fixture = Fixture::default();
+    fixture.run(&(declaration("").replace("PARTITIONS=2", "PARTITIONS=1") + COPY));
+    send_row(&fixture, 0, 0);
+
+    let headers = ["__highwater.announced", "__highwater.doubt"].map(|name| (name.to_owned(), None)).to_vec();
+    let truncation = RawRecord { value: Some(r#"{"op":"t"}"#.into()), headers, ..RawRecord::default() };
+    fixture.sandbox.produce("T", vec![(0, truncation)]).unwrap();
+    assert_eq!(rows(&mut fixture), ["0|0"]);
+}
+
+/// A server without the permission only logged that, and kept the rows that a repair had deleted.
+#[test]
+fn a_persistent_query_stops_while_the_notices_are_denied() {
+    let fixture = with_rows(Venue::Interactive);
+    fixture.sandbox.services().repairs.is_denied.store(true, Ordering::Relaxed);
+    announce(&fixture, &json!({"begins": [0, 0], "ends": [0, 0]}));
+    assert!(fixture.sandbox.take_stops()[0].contains("without Read on the topic __connect-repairs"));
+}
+
 #[test]
 fn a_query_that_keeps_no_rows_stops_at_a_repair() {
     let fixture = with_rows(Venue::QueriesFile);

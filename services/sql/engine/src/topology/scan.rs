@@ -12,7 +12,7 @@ use std::sync::Arc;
 use highwater_serdes::{Data as _, SerdeError};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, fail};
-use highwater_streams_engine::{RawRecord, Record, Repair};
+use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
 use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, Presence, Truncation, is_placeholder};
@@ -114,7 +114,7 @@ impl Scanner {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn read_row(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let decoded = self.reader.read(partition, record).map_err(|error| self.logged(partition, record, error))?;
 
@@ -210,19 +210,23 @@ impl Assembly<'_> {
         let is_table = source.kind == SourceKind::Table;
         let repairs = Arc::clone(&self.services.repairs);
         let table = source.clone();
+        let find = move |position| {
+            repairs.check_readable(&table).map_err(|error| error.message)?;
+            Ok(repairs.find(&table, position))
+        };
 
         if !self.plan.layout.keeps_captured_rows {
             let rows = self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
             });
-            rows.follow_repairs(move |position| {
-                let repair = repairs.find(&table, position).filter(|repair| repair.begin > 0)?;
-                let objection = format!(
-                    "{} was repaired, and {NO_ROWS_KEPT}. To keep its stale rows instead, declare {} again with \
-                     {DELETE_PROPERTY}=false",
-                    table.topic, table.name
-                );
-                Some(Repair { objection: Some(objection), ..repair })
+            let objection = format!(
+                "{} was repaired, and {NO_ROWS_KEPT}. To keep its stale rows instead, declare {} again with \
+                 {DELETE_PROPERTY}=false",
+                source.topic, source.name
+            );
+            rows.follow_repairs(move |position| match find(position)? {
+                Some(repair) if repair.begin > 0 => Err(objection.clone()),
+                _ => Ok(None),
             });
             return rows;
         }
@@ -232,7 +236,7 @@ impl Assembly<'_> {
         let events = self.builder.decoded(&source.topic, is_table, move |partition, record| {
             Ok(scanner.read_event(partition, record).map_err(SerdeError::from)?)
         });
-        events.follow_repairs(move |position| repairs.find(&table, position));
+        events.follow_repairs(find);
         events.apply_captured(
             &format!("{name}-events"),
             |event, previous, partitions, columns| event.change(previous, partitions, columns),

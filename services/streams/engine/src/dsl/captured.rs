@@ -68,9 +68,12 @@ struct StoredRow<W> {
 impl<K: Data, V: Clone + 'static> Stream<K, V> {
     /// Lets tasks ask for the last repair whose records they have read. The stream must be a topic's source.
     ///
-    /// [`apply_captured`](Self::apply_captured) then deletes the stale rows. Without it, only objections have an effect.
+    /// An error stops the application. Only with [`apply_captured`](Self::apply_captured) may it return a repair.
     #[doc(hidden)]
-    pub fn follow_repairs(&self, find: impl Fn(SourcePosition) -> Option<Repair> + Send + Sync + 'static) {
+    pub fn follow_repairs(
+        &self,
+        find: impl Fn(SourcePosition) -> Result<Option<Repair>, String> + Send + Sync + 'static,
+    ) {
         self.builder.edit(self.node, |node| {
             node.source.as_mut().expect("events come from a source").find_repair = Some(Box::new(find));
         });
@@ -275,7 +278,7 @@ mod tests {
         let rows = 2 * CLOSE_MAX as i32 + 5;
         let builder = Builder::new();
         let events = builder.stream::<i32, i32>("in");
-        events.follow_repairs(move |_| Some(Repair { id: 1, begin: rows.into(), objection: None }));
+        events.follow_repairs(move |_| Ok(Some(Repair { id: 1, begin: rows.into(), objection: None })));
         let decide = |event, _: &dyn Fn() -> _, _, _: &mut _| Ok(CapturedChange::Row(Some(event)));
         events.apply_captured::<i32>("rows", decide, |_, _| Ok(None), |row, _| row).to("out");
 

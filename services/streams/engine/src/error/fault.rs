@@ -50,7 +50,7 @@ pub enum Fault {
     OutputLost,
     /// Equal keys of the topics that reach a store are in different partitions, or are too many to check.
     KeysMisplaced,
-    /// A repair of a captured table in SQL has left rows that may be stale, and cannot be deleted unasked.
+    /// A captured table in SQL may have stale rows, since a repair cannot be read, or cannot be applied unasked.
     RepairBlocked,
 }
 

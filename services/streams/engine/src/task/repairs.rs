@@ -18,9 +18,9 @@ pub(super) struct Sweep {
 
 impl Task {
     /// Starts a sweep if one of its inputs has a new repair.
-    pub fn review_repairs(&mut self, Shared { graph, layout, .. }: Shared<'_>) {
+    pub fn review_repairs(&mut self, Shared { graph, layout, .. }: Shared<'_>) -> Result<()> {
         if self.sweep.is_some() {
-            return;
+            return Ok(());
         }
 
         for (index, input) in self.inputs.iter_mut().enumerate() {
@@ -33,22 +33,21 @@ impl Task {
                 next_offset: input.next_offset(),
             };
 
-            if let Some(repair) = find(position).filter(|repair| input.last_repair != Some(repair.id)) {
+            let repair = find(position).map_err(blocked)?;
+            if let Some(repair) = repair.filter(|repair| input.last_repair != Some(repair.id)) {
                 input.last_repair = Some(repair.id);
                 self.sweep = Some(Sweep { input: index, repair, from: None });
-                return;
+                break;
             }
         }
+        Ok(())
     }
 
     /// Deletes the next stale rows.
     pub(super) fn continue_sweep(&mut self, cx: &mut Context<'_>) -> Result<()> {
         let mut sweep = self.sweep.take().expect("a sweep has begun");
         let source = cx.shared.graph.source(self.inputs[sweep.input].source.expect("only a source has repairs"));
-        let Some(delete_stale) = &source.delete_stale else {
-            // Without stored rows, any might be stale.
-            return sweep.repair.check_consent();
-        };
+        let delete_stale = source.delete_stale.as_ref().expect("only a source with stored rows has repairs");
 
         sweep.from = delete_stale(cx, &sweep.repair, sweep.from.as_deref())?;
         self.has_backlog |= cx.has_backlog;
@@ -61,7 +60,10 @@ impl Task {
 impl Repair {
     /// Fails if it has an objection to deleting rows.
     pub(crate) fn check_consent(&self) -> Result<()> {
-        let Some(objection) = &self.objection else { return Ok(()) };
-        Err(Error::diagnosed(Fault::RepairBlocked, Remedy::Restart, objection.clone()))
+        self.objection.clone().map_or(Ok(()), |objection| Err(blocked(objection)))
     }
+}
+
+fn blocked(reason: String) -> Error {
+    Error::diagnosed(Fault::RepairBlocked, Remedy::Restart, reason)
 }
