@@ -300,6 +300,7 @@ impl Task {
         Ok(true)
     }
 
+    #[inline(always)]
     fn take_input(&mut self, cx: &mut Context<'_>, now: Now) -> Result<bool> {
         if self.event_time.is_throttled() {
             return Ok(false);
@@ -346,7 +347,10 @@ impl Task {
     #[inline]
     fn stops_before(&self, chosen: Candidate, cx: &mut Context<'_>) -> bool {
         let topic = &self.inputs[chosen.input].partition.topic;
-        let is_about_record = |error: &&Error| matches!(error.culprit(), Some(Culprit::Record(place)) if place.is_at(topic, self.id.partition, chosen.offset));
+        let is_about_record = |error: &&Error| match error.culprit() {
+            Some(Culprit::Record(place)) => place.is_at(topic, self.id.partition, chosen.offset),
+            Some(Culprit::Result) | None => false,
+        };
         let Some(error) = cx.out.failures.iter().find(is_about_record).cloned() else { return false };
         cx.out.reached_failure.get_or_insert(error);
         true
@@ -362,6 +366,7 @@ impl Task {
     }
 
     /// Removes the chosen record from its input or its lane, and processes it.
+    #[inline(always)]
     fn take_record(&mut self, chosen: Candidate, cx: &mut Context<'_>, now: Now) -> Result<()> {
         let input = &mut self.inputs[chosen.input];
         let Some(lane) = chosen.lane else {

@@ -42,23 +42,25 @@ pub(crate) struct Traced<V> {
 
 /// How a place differs from the one before it.
 type Delta = (Option<(u32, i32)>, i64);
+/// A flag, and three varints.
+const DELTA_BYTES_MAX: usize = 1 + 5 + 5 + 10;
 
 impl<V: Data> Data for Traced<V> {
     fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
         let count = u16::try_from(self.sources.len()).map_err(SerdeError::new)?;
         let is_null = self.value.is_null();
-        let mut bytes = postcard::to_extend(&(count, is_null), std::mem::take(out)).map_err(SerdeError::new)?;
+        let mut buffer = [0; DELTA_BYTES_MAX];
+        out.extend_from_slice(postcard::to_slice(&(count, is_null), &mut buffer).map_err(SerdeError::new)?);
 
         let mut last = SourcePlace::default();
         for place in &self.sources {
             let partition = (place.tag, place.partition);
             let changed = (partition != (last.tag, last.partition)).then_some(partition);
             let delta: Delta = (changed, place.offset.wrapping_sub(last.offset));
-            bytes = postcard::to_extend(&delta, bytes).map_err(SerdeError::new)?;
+            out.extend_from_slice(postcard::to_slice(&delta, &mut buffer).map_err(SerdeError::new)?);
             last = *place;
         }
 
-        *out = bytes;
         if is_null { Ok(()) } else { self.value.encode_in_form(Form::Internal, out) }
     }
 
@@ -75,10 +77,11 @@ impl<V: Data> Data for Traced<V> {
 
 impl Context<'_> {
     /// The places of the source records of what is being forwarded.
+    #[inline]
     pub fn sources(&self) -> SourcePlaces {
-        match &self.out.result_sources {
-            Some(places) => places.clone(),
-            None => self.source().into_iter().collect(),
+        match self.source() {
+            Some(place) => SourcePlaces::from_buf([place]),
+            None => self.out.result_sources.clone().unwrap_or_default(),
         }
     }
 
@@ -126,7 +129,7 @@ impl Shared<'_> {
 fn split(bytes: &[u8]) -> Option<(SourcePlaces, Option<&[u8]>)> {
     let ((count, is_null), mut rest) = postcard::take_from_bytes::<(u16, bool)>(bytes).ok()?;
 
-    let mut places = SourcePlaces::with_capacity(usize::from(count).min(rest.len()));
+    let mut places = SourcePlaces::new();
     let mut last = SourcePlace::default();
     for _ in 0..count {
         let ((changed, distance), after) = postcard::take_from_bytes::<Delta>(rest).ok()?;
