@@ -123,15 +123,6 @@ def a_new_query_has_the_newest_layout_at_each_start(broker: Broker) -> None:
         assert fields[1]["schema"]["type"] == "INTEGER", fields
 
 
-def an_outer_join_finds_the_rows_of_another_partitioner(broker: Broker) -> None:
-    script = declare("names", "id STRING PRIMARY KEY, n INT", 4, kind="TABLE") + declare("calls", "k STRING", 4)
-    script += "CREATE STREAM named AS SELECT k, n FROM calls LEFT JOIN names ON k = id;"
-    with SqlServer(broker, script=script) as server:
-        produce(broker.bootstrap, "names", [(f"key {number}", '{"n": 1}') for number in range(40)])
-        produce(broker.bootstrap, "calls", [(None, json.dumps({"k": f"key {number}"})) for number in range(40)])
-        server.wait_for_rows("SELECT COUNT(n) FROM named;", [[40]])
-
-
 def a_dead_letter_behind_a_repartition_is_the_source_record(broker: Broker) -> None:
     script = declare("visits", "g STRING, n INT, unused INT") + """
     SET 'highwater.on.error' = 'dead-letter';
@@ -197,7 +188,6 @@ def main() -> None:
         a_renamed_table_needs_another_topic(broker)
         an_edited_table_needs_another_topic_after_a_reset(broker)
         a_new_query_has_the_newest_layout_at_each_start(broker)
-        an_outer_join_finds_the_rows_of_another_partitioner(broker)
         a_dead_letter_behind_a_repartition_is_the_source_record(broker)
         a_query_that_has_started_without_a_stored_layout_keeps_the_oldest(broker)
         queries_continue_after_a_compatible_change_of_a_schema(broker)

@@ -85,9 +85,6 @@ pub(crate) struct Layout {
     /// Whether the rows in its repartitions name their source records, which are then their dead letters.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub traces_sources: bool,
-    /// Whether an outer join of a stream repartitions the topics of others in which it looks for partners.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub repartitions_outer_joins: bool,
 }
 
 /// Which of a query's groups may have NULL in their key. A row of any other such group fails.
@@ -234,7 +231,6 @@ impl Layout {
             null_groups: NullGroups::Always,
             disorder_ms: DISORDER_MS,
             keeps_outer_rows: true,
-            repartitions_outer_joins: true,
             ..Self::default()
         }
     }

@@ -44,26 +44,6 @@ fn a_join_finds_every_key_and_repartitions_only_what_it_must() {
     }
 }
 
-/// The sample had missed the row, so its partner was emitted with NULL before the query stopped.
-#[test]
-fn an_outer_join_finds_a_misplaced_row_outside_of_the_sample() {
-    let stray = (0..).map(|number| format!("stray {number}")).find(|key| JAVA(key) != LIBRDKAFKA(key)).unwrap();
-    for join in ["LEFT JOIN", "JOIN"] {
-        let mut fixture = with_sources(Venue::Interactive);
-        fill(&fixture, "T", JAVA);
-        fill(&fixture, "S", JAVA);
-        fixture.run(&format!("CREATE STREAM j AS SELECT k, t.n AS m FROM s {join} t ON k = id;"));
-
-        fixture.produce("T", LIBRDKAFKA(&stray) as i32, Some(&stray), Some(br#"{"n":7}"#));
-        fixture.produce("S", JAVA(&stray) as i32, Some(&stray), Some(b"{}"));
-
-        // An inner join reads directly, since it emits nothing wrong before its stop.
-        let is_outer = join == "LEFT JOIN";
-        assert_eq!(fixture.has_stopped("J"), !is_outer);
-        assert_eq!(fixture.rows("SELECT k FROM j WHERE m = 7;").len(), usize::from(is_outer));
-    }
-}
-
 #[test]
 fn a_query_with_a_fixed_layout_stops_at_misplaced_keys_with_advice_that_works() {
     let mut fixture = with_sources(Venue::QueriesFile);

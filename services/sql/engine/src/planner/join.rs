@@ -51,14 +51,6 @@ impl<'a> Planner<'a> {
             align_expiry([&mut left, &mut right], join.is_foreign);
         }
 
-        // A stream's row without a partner is emitted for good, so a stop at a misplaced partner would come too late.
-        let preserved = join.kind.preserved();
-        for (partners, is_outer) in [(&right, preserved[LEFT]), (&left, preserved[RIGHT])] {
-            if is_outer && left.kind == SourceKind::Stream {
-                self.distrust_producers(partners)?;
-            }
-        }
-
         // The sides of a foreign-key join exchange their rows through topics, so each has its own partitions.
         let right = self.place(right, &join.keys[RIGHT], Partitioning::Java, None)?;
         let partner = (!join.is_foreign).then_some(right.placement);

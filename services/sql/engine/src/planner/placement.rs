@@ -7,7 +7,7 @@ use highwater_sql_expr::Expr;
 use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
 
-use super::{Mode, Placement, Planner, Relation};
+use super::{Placement, Planner, Relation};
 use crate::partitioning::Partitioning;
 use crate::plan::Operation;
 use crate::{Access, Source};
@@ -51,22 +51,6 @@ impl Planner<'_> {
                 Relation { step: rows.step.then(Operation::Repartition), placement: Placement::Repartitioned, ..rows }
             }
         })
-    }
-
-    /// Makes a join repartition these rows, unless their partitions are certain or its layout has decided otherwise.
-    pub(super) fn distrust_producers(&mut self, rows: &Relation) -> Result<()> {
-        if self.mode != Mode::Persistent || !self.layout.repartitions_outer_joins {
-            return Ok(());
-        }
-
-        for source in rows.step.origins().into_iter().flatten() {
-            let is_certain = source.partitions == 1 || self.catalog.creating_query(&source.name).is_some();
-            if !is_certain && !self.layout.partitionings.contains_key(&source.topic) {
-                let partitioning = self.partitioning_of(source)?.max(Partitioning::Consistent);
-                self.layout.partitionings.insert(source.topic.clone(), partitioning);
-            }
-        }
-        Ok(())
     }
 
     fn worst_partitioning(&mut self, rows: &Relation) -> Result<Partitioning> {
