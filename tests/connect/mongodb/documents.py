@@ -242,7 +242,23 @@ def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None
         expect([*range(600, 1800), 1801])
 
 
+def a_repair_stops_a_sink_whose_records_name_their_collection(it: Setting) -> None:
+    """The repair looked only into the default collection, and the truncated rows stayed in the others."""
+    keys = JSON | HANDLER | {"key.converter": JSON["value.converter"], "topics": "sky.public.kites",
+                             "namespace.mapper": "FieldPathNamespaceMapper",
+                             "namespace.mapper.value.collection.field": "source.table"}
+    with Postgres() as source:
+        source.sql("CREATE TABLE kites (id int PRIMARY KEY); INSERT INTO kites VALUES (1)")
+        it.worker.put("kites-in", source.capture("sky"))
+        it.put("kites", keys)
+        wait_for("the document", lambda: it.shop.kites.count_documents({}))
+
+        source.sql("TRUNCATE kites")
+        it.wait_for_status("kites", "spread by their content or time")
+
+
 CHECKS = [a_repair_deletes_the_documents_that_its_source_has_lost,
+          a_repair_stops_a_sink_whose_records_name_their_collection,
           a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
           a_truncation_without_a_repair_stops_the_task, a_reused_offset_is_reported_and_a_replay_is_not,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,

@@ -12,7 +12,7 @@ from confluent_kafka.admin import AdminClient
 from harness import wait_for
 from replicas import REPLICA
 from servers import Postgres
-from setting import SCHEMALESS, Setting
+from setting import SCHEMALESS, Setting, struct
 from sink import UPSERT
 from surroundings import warnings
 
@@ -233,6 +233,56 @@ def a_removal_stops_a_sink_until_its_key_is_set(it: Setting) -> None:
     it.expect("SELECT id FROM cups ORDER BY id", [(1,), (2,)])
 
 
+def a_repair_stops_a_sink_that_spreads_rows_over_tables(it: Setting) -> None:
+    """The repair found no table of the topic's name, and the truncated rows stayed in the others."""
+    by_time = {"transforms": "time", "transforms.time.type": "TimestampRouter",
+               "transforms.time.topic.format": "kites_${timestamp}", "transforms.time.timestamp.format": "'all'"}
+    sinks = {"kites_all": by_time, "kites_red": UNWRAP | {"transforms.unwrap.route.by.field": "home"}}
+    keys = UPSERT | {"topics": "sky.public.kites"}
+    with Postgres() as source:
+        source.sql("CREATE TABLE kites (id int PRIMARY KEY, home text); INSERT INTO kites VALUES (1, 'kites_red')")
+        it.worker.put("kites-in", source.capture("sky"))
+        for name, routing in sinks.items():
+            it.sink(name, keys | routing)
+            it.expect(f"SELECT id FROM {name}", [(1,)])
+
+        source.sql("TRUNCATE kites")
+        for name, routing in sinks.items():
+            it.expect_failure(name, "spread by their content or time", "repair.delete.enabled=false")
+            it.sink(name, keys | routing | {"repair.delete.enabled": False})
+        source.sql("INSERT INTO kites VALUES (2, 'kites_red')")
+        for name in sinks:
+            it.expect(f"SELECT id FROM {name} ORDER BY id", [(1,), (2,)])
+
+
+def a_truncation_that_a_transform_drops_stops_a_copy(it: Setting) -> None:
+    """Debezium announces no repair, so the copies kept the rows. A table of events has none to lose."""
+    def event(op: str, number: int | None) -> tuple[dict | None, dict]:
+        row = struct(None, id="int32")["schema"]
+        after = number and {"id": number}
+        value = struct({"op": op, "after": after}, before=row, after=row, op="string")
+        value["schema"]["name"] = "jars.Envelope"
+        return after and struct(after, id="int32"), value
+
+    filtered = {"transforms": "filter,unwrap", "transforms.filter.type": "io.confluent.connect.transforms.Filter$Value",
+                "transforms.filter.filter.condition": "$[?(@.after.id > 0)]",
+                "transforms.filter.filter.type": "include"}
+    it.write("jars", [event("c", 1), event("t", None), event("c", 2)])
+    for name, keys in {"jars_unwrapped": UNWRAP, "jars_filtered": UNWRAP | filtered}.items():
+        config = UPSERT | keys | {"topics": "jars", "table.name.format": name, "errors.tolerance": "all"}
+        it.sink(name, config)
+        it.expect_failure(name, "offset 1 of jars-0 is a truncation that a transform drops")
+        assert it.sql(f"SELECT id FROM {name}") == [(1,)]
+
+        it.sql(f"DELETE FROM {name}")
+        it.sink(name, config | {"repair.delete.enabled": False})
+        it.expect(f"SELECT id FROM {name}", [(2,)])
+
+    it.sink("jars", UNWRAP | {"auto.create": True})
+    it.expect("SELECT id FROM jars ORDER BY id", [(1,), (2,)])
+    assert not warnings(it, "jars")
+
+
 def a_repair_follows_changes_that_span_partitions(it: Setting) -> None:
     with Postgres() as source:
         source.sql("CREATE TABLE pages (id int PRIMARY KEY, code int NOT NULL, body text);"
@@ -373,6 +423,8 @@ CHECKS = [
     a_repair_whose_records_are_gone_deletes_nothing,
     a_repair_that_is_impossible_stops_the_source,
     a_removal_stops_a_sink_until_its_key_is_set,
+    a_repair_stops_a_sink_that_spreads_rows_over_tables,
+    a_truncation_that_a_transform_drops_stops_a_copy,
     a_repair_follows_changes_that_span_partitions,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_truncation_does_not_silently_empty_a_shared_table,

@@ -84,6 +84,11 @@ pub enum Side {
 pub trait Transform {
     /// Returns the changed record, or `None` to drop it.
     fn apply(&mut self, record: Record) -> Result<Option<Record>>;
+
+    /// Whether it spreads the rows of one table over several topics, by their content or time.
+    fn scatters_rows(&self) -> bool {
+        false
+    }
 }
 
 /// Decides whether a transform applies to a record.

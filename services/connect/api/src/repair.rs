@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use highwater_formats::model::Value;
 
-use crate::{Data, Header, Object, Pending, Record, Result, SinkOffsets, SourcePartition};
+use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, SourcePartition};
 
 /// The compacted topic of notices. All groups of workers share it, and a notice's key is its topic.
 pub const TOPIC: &str = "__connect-repairs";
@@ -127,6 +127,17 @@ pub struct Document {
     pub id: Vec<u8>,
     /// Whatever the store needs to delete it.
     pub address: Vec<u8>,
+}
+
+/// Whether a record is the event of a truncation, with or without a schema. It has neither a key nor a row.
+pub fn is_truncation(record: &Record) -> bool {
+    record.key.is_null() && matches!(record.value.field("op"), Some(Value::String(operation)) if operation == "t")
+}
+
+/// The error of a sink that chooses its target by a record's content or time, and so cannot find a table's extra rows.
+pub fn scattered_rows(topic: &str) -> Error {
+    Error::config(format_args!("{topic} may have lost rows, which the sink has spread by their content or time"))
+        .with_remedy("Delete them from the copies yourself, and set repair.delete.enabled=false.")
 }
 
 /// Whether a record has the [`ANNOUNCED_HEADER`].

@@ -10,17 +10,12 @@ mod table_router;
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Kind, Schema, Value};
-use highwater_connect_api::{Error, Record, Result};
+use highwater_connect_api::{Error, Result};
 
 pub(crate) use self::new_record_state::{EXTRACT_NEW_RECORD_STATE, UNWRAP_FROM_ENVELOPE};
 pub(crate) use self::outbox::EVENT_ROUTER;
 pub(crate) use self::table_router::BY_LOGICAL_TABLE_ROUTER;
 use crate::fields::{Layout, Nulls, Row};
-
-/// Whether a record is the event of a truncation, with or without a schema. It has neither a key nor a row.
-pub(crate) fn is_truncation(record: &Record) -> bool {
-    record.key.is_null() && matches!(record.value.field("op"), Some(Value::String(operation)) if operation == "t")
-}
 
 /// The layout of a change event, if `schema` is that of one.
 fn envelope(schema: Option<&Arc<Schema>>) -> Option<Layout<'_>> {

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::Schema;
+use highwater_connect_api::repair::is_truncation;
 use highwater_connect_api::{
     Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
     find_plugin,
 };
 use highwater_connect_converters::header_converters;
 
-use crate::debezium::is_truncation;
 use crate::fields::{Fields, Layout, Nulls, REPLACE_NULL, part};
 use crate::keys::{names, possibly_empty};
 

@@ -1,12 +1,12 @@
 //! `MaskField`. A value that cannot be masked fails its record: it never passes unmasked.
 
 use highwater_connect_api::model::{Decimal, Kind, Value};
+use highwater_connect_api::repair::is_truncation;
 use highwater_connect_api::{
     Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform,
 };
 
 use crate::cast::Target;
-use crate::debezium::is_truncation;
 use crate::fields::{Fields, Nulls, REPLACE_NULL, in_field, part};
 use crate::keys::distinct_names;
 

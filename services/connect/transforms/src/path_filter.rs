@@ -1,13 +1,10 @@
 //! Confluent's `Filter`, which selects records by their content. Source: its public documentation.
 
-use highwater_connect_api::repair;
-use highwater_connect_api::{
-    Data, Description, Error, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform, WarningKind, Warnings,
-};
+use highwater_connect_api::repair::is_truncation;
+use highwater_connect_api::{Data, Description, Error, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform};
 use highwater_connect_converters::json::{DecimalFormat, Options, Writer};
 use highwater_formats::json::Json;
 
-use crate::debezium::is_truncation;
 use crate::fields::{needs_fields, part};
 use crate::json_path::Path;
 
@@ -37,11 +34,10 @@ struct PathFilter {
     /// `None` if a missing field is an error.
     keeps_missing: Option<bool>,
     writer: Writer,
-    warnings: Warnings,
 }
 
 impl PathFilter {
-    fn new(Setup { config, side, warnings, .. }: &Setup) -> Result<Self> {
+    fn new(Setup { config, side, .. }: &Setup) -> Result<Self> {
         let on_missing = config.string("missing.or.null.behavior");
         Ok(Self {
             path: Path::parse(config.string("filter.condition")).map_err(|error| error.about("filter.condition"))?,
@@ -49,7 +45,6 @@ impl PathFilter {
             keeps_matches: config.string("filter.type") == "include",
             keeps_missing: (on_missing != "fail").then_some(on_missing == "include"),
             writer: Writer::new(Options { decimal_format: DecimalFormat::Numeric, replaces_null_with_default: false }),
-            warnings: warnings.clone(),
         })
     }
 
@@ -68,14 +63,6 @@ impl PathFilter {
         }
         self.path.matches(&json)
     }
-
-    fn warn_of_dropped_truncation(&self, topic: &str) {
-        let message = format!(
-            "Filter has dropped a truncation in {topic}, so copies keep rows that the table has lost. Empty them, take \
-             a snapshot without --replace, and acknowledge this warning."
-        );
-        self.warnings.raise_lasting(WarningKind::LostInput, &format!("removed rows of {topic}"), message);
-    }
 }
 
 impl Transform for PathFilter {
@@ -89,10 +76,6 @@ impl Transform for PathFilter {
                     .with_remedy("Set missing.or.null.behavior to include or exclude.")
             })?,
         };
-
-        if !is_kept && is_truncation(&record) && !repair::is_announced(&record) {
-            self.warn_of_dropped_truncation(&record.topic);
-        }
         Ok(is_kept.then_some(record))
     }
 }

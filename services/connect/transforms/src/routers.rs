@@ -115,4 +115,8 @@ impl Transform for TimestampRouter {
         record.topic = topic.replace("${timestamp}", &time).into();
         Ok(Some(record))
     }
+
+    fn scatters_rows(&self) -> bool {
+        true
+    }
 }

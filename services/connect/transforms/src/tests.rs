@@ -17,10 +17,6 @@ const OPTIONS: Options = Options {
 };
 
 fn create(class: &str, properties: &[(&str, &str)]) -> Result<Box<dyn Transform>> {
-    create_with_warnings(class, properties, Warnings::default())
-}
-
-fn create_with_warnings(class: &str, properties: &[(&str, &str)], warnings: Warnings) -> Result<Box<dyn Transform>> {
     let plugins = transforms();
     let plugin = find_plugin(&plugins, class, |plugin| &plugin.description).unwrap();
     let properties = properties.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
@@ -32,19 +28,12 @@ fn create_with_warnings(class: &str, properties: &[(&str, &str)], warnings: Warn
         access: Arc::new(Access::OPERATOR),
         permit: Default::default(),
         is_trial: false,
-        warnings,
+        warnings: Warnings::default(),
     })
 }
 
 fn apply(class: &str, properties: &[(&str, &str)], value: Data) -> Result<Option<Record>> {
     create(class, properties)?.apply(Record::new("db.shop.orders".into(), Data::NULL, value))
-}
-
-fn has_lasting_warning(class: &str, properties: &[(&str, &str)], value: Data) -> bool {
-    let warnings = Warnings::default();
-    let mut transform = create_with_warnings(class, properties, warnings.clone()).unwrap();
-    transform.apply(Record::new("orders".into(), Data::NULL, value)).unwrap();
-    !warnings.unstored().is_empty()
 }
 
 /// The value that a transform returns, as JSON.
@@ -359,10 +348,14 @@ fn a_field_without_a_schema_does_not_overwrite_its_namesake() {
     assert_eq!(payload("ReplaceField$Value", &renames, data(r#"{"a":1,"b":null}"#)), json!({"b": 1}));
 }
 
+/// The delete was dropped, and copies kept its row.
 #[test]
-fn unwrapping_warns_of_a_truncation() {
-    assert!(has_lasting_warning("ExtractNewRecordState", &[], truncation()));
-    assert!(!has_lasting_warning("UnwrapFromEnvelope", &[], change("d", &json!({"id": "1"}))));
+fn unwrapping_rejects_a_delete_without_its_old_row() {
+    let value = Value::Struct(vec![Value::Null, Value::Null, Value::String("d".into()), Value::Int64(5)]);
+    let delete = Data { value, ..truncation() };
+    assert_eq!(apply("ExtractNewRecordState", &[], delete.clone()).unwrap_err().kind, ErrorKind::Data);
+    assert!(apply("UnwrapFromEnvelope", &[], delete).unwrap().is_none());
+    assert!(apply("ExtractNewRecordState", &[], truncation()).unwrap().is_none());
 }
 
 /// A truncation has no key and no row, which failed the task in `MaskField`, `HeaderFrom` and `Filter`.
@@ -386,14 +379,6 @@ fn a_truncation_passes_the_transforms_of_keys_and_rows() {
     ] {
         assert_eq!(payload(class, properties, truncation()), print(&truncation()), "{class}");
     }
-}
-
-#[test]
-fn a_filter_warns_if_it_drops_a_truncation() {
-    let class = "io.confluent.connect.transforms.Filter$Value";
-    let properties = [("filter.condition", "$[?(@.after.id == 2)]"), ("filter.type", "include")];
-    assert!(has_lasting_warning(class, &properties, truncation()));
-    assert!(!has_lasting_warning(class, &properties, change("c", &json!({"id": "1"}))));
 }
 
 #[test]

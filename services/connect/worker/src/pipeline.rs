@@ -42,6 +42,14 @@ pub(crate) struct Pipeline {
     retries: Retries,
 }
 
+/// Where the records of one topic go.
+pub(crate) struct Route {
+    /// The topic that they get, as far as that depends only on the name.
+    pub topic: Arc<str>,
+    /// Whether it also depends on their content or time.
+    pub is_scattered: bool,
+}
+
 struct Step {
     transform: Instance<dyn Transform>,
     /// The predicate, and the result of it for which the transform applies.
@@ -93,18 +101,20 @@ impl Pipeline {
         }
     }
 
-    /// The topic that the routers give the records of `topic`, as far as that does not depend on their content.
-    pub fn route(&mut self, topic: Arc<str>) -> Result<Arc<str>, Error> {
+    /// Where the transforms send the records of `topic`.
+    pub fn route(&mut self, topic: Arc<str>) -> Result<Route, Error> {
         let mut probe = Record::new(topic, Data::NULL, Data::schemaless(Value::Boolean(true)));
-        for Step { transform, condition } in self.steps.iter_mut().filter(|step| step.is_router()) {
-            if let Some((predicate, wanted)) = condition
-                && predicate.plugin.test(&probe)? != *wanted
-            {
-                continue;
+        let mut is_scattered = false;
+        for step in &mut self.steps {
+            is_scattered |= step.is_router() && step.tests_headers();
+            is_scattered |=
+                step.transform.plugin.scatters_rows() && (step.tests_headers() || step.applies_to(&probe)?);
+
+            if step.is_router() && step.applies_to(&probe)? {
+                probe = step.transform.plugin.apply(probe.clone())?.unwrap_or(probe);
             }
-            probe = transform.plugin.apply(probe.clone())?.unwrap_or(probe);
         }
-        Ok(probe.topic)
+        Ok(Route { topic: probe.topic, is_scattered })
     }
 
     /// Whether a transform renames topics, and so may merge them.
@@ -117,17 +127,19 @@ impl Pipeline {
         self.steps.iter().any(|step| step.transform.class.contains(".Filter"))
     }
 
+    /// Whether a transform reads an outbox, whose rows are events that no truncation takes back.
+    pub fn reads_outbox(&self) -> bool {
+        self.steps.iter().any(|step| step.transform.class.ends_with(".EventRouter"))
+    }
+
     /// Applies the transforms. `None` means that one has dropped the record.
     pub fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Fault> {
-        for Step { transform, condition } in &mut self.steps {
-            let class = transform.class;
-            let fault = |error| Fault { stage: "TRANSFORMATION", class, error };
-            if let Some((predicate, wanted)) = condition
-                && predicate.plugin.test(&record).map_err(fault)? != *wanted
-            {
+        for step in &mut self.steps {
+            let fault = step.transform.fault("TRANSFORMATION");
+            if !step.applies_to(&record).map_err(&fault)? {
                 continue;
             }
-            match transform.plugin.apply(record).map_err(fault)? {
+            match step.transform.plugin.apply(record).map_err(fault)? {
                 Some(changed) => record = changed,
                 None => return Ok(None),
             }
@@ -193,6 +205,16 @@ impl Pipeline {
 impl Step {
     fn is_router(&self) -> bool {
         ROUTERS.iter().any(|end| self.transform.class.ends_with(end))
+    }
+
+    /// Whether its predicate tells the rows of one topic apart.
+    fn tests_headers(&self) -> bool {
+        self.condition.as_ref().is_some_and(|(predicate, _)| predicate.class.ends_with(".HasHeaderKey"))
+    }
+
+    fn applies_to(&mut self, record: &Record) -> Result<bool, Error> {
+        let Some((predicate, wanted)) = &mut self.condition else { return Ok(true) };
+        Ok(predicate.plugin.test(record)? == *wanted)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Error, Origin, Record, Result};
+use highwater_connect_api::{Error, Origin, Record, Result, repair};
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::bulk::{Action, Version};
@@ -34,9 +34,8 @@ pub(crate) fn reason_to_skip(record: &Record, settings: &Settings) -> Option<&'s
 
 /// Whether the record is Debezium's truncate event, and documents stand for rows. Without keys they stand for events.
 pub(crate) fn is_truncation(record: &Record, settings: &Settings) -> bool {
-    record.key.is_null()
+    repair::is_truncation(record)
         && !settings.ignored_keys.contains(&record.topic)
-        && matches!(record.value.field("op"), Some(Value::String(operation)) if operation == "t")
         && record.value.field("source").is_some()
 }
 

@@ -78,10 +78,13 @@ impl NamespaceMapper {
         Ok(Namespace { database: database.to_owned(), collection: collection.to_owned() })
     }
 
-    /// The namespace of the records in which no field names one.
-    pub(crate) fn default_of(&self, topic: &str) -> Namespace {
+    /// The namespace of all records of a topic; `None` if their fields choose it.
+    pub(crate) fn of_topic(&self, topic: &str) -> Option<Namespace> {
+        if self.database_field.is_some() || self.collection_field.is_some() {
+            return None;
+        }
         let collection = self.collection.as_deref().unwrap_or(topic);
-        Namespace { database: self.database.clone(), collection: collection.to_owned() }
+        Some(Namespace { database: self.database.clone(), collection: collection.to_owned() })
     }
 
     fn name_in<'a>(&self, field: Option<&FieldPath>, documents: &'a Documents) -> Result<Option<&'a str>> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_connect_api::{Config, Problem, Properties, Record, Result, tolerates_errors, with_prefix};
+use highwater_connect_api::{Config, Problem, Properties, Record, Result, repair, tolerates_errors, with_prefix};
 
 use crate::convert::Documents;
 use crate::keys::{Checked, KEYS, given};
@@ -113,8 +113,8 @@ impl TopicSettings {
     }
 
     /// The collection that the repairs of a topic concern.
-    pub(crate) fn namespace(&self, topic: &str) -> Namespace {
-        self.mapper.default_of(topic)
+    pub(crate) fn namespace(&self, topic: &str) -> Result<Namespace> {
+        self.mapper.of_topic(topic).ok_or_else(|| repair::scattered_rows(topic))
     }
 
     pub(crate) fn has_envelopes(&self) -> bool {

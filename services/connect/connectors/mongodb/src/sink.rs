@@ -130,7 +130,7 @@ impl Sink for MongoSink {
 impl DocumentStore for MongoSink {
     fn target(&self, topic: &str) -> Result<Option<String>> {
         let settings = self.settings.of(topic)?;
-        Ok(settings.follows_repairs().then(|| settings.namespace(topic).to_string()))
+        settings.follows_repairs().then(|| Ok(settings.namespace(topic)?.to_string())).transpose()
     }
 
     fn may_delete(&self, topic: &str) -> bool {
@@ -151,7 +151,7 @@ impl DocumentStore for MongoSink {
 
     fn list<'a>(&'a mut self, topic: &'a str, after: Option<&'a Document>) -> Pending<'a, Result<Vec<Document>>> {
         Box::pin(async move {
-            let namespace = self.settings.of(topic)?.namespace(topic);
+            let namespace = self.settings.of(topic)?.namespace(topic)?;
             let ids = self.writer.primary.ids_after(&namespace, after.map(listing::stored_id).transpose()?).await;
             ids.map_err(|error| error.about(&namespace))?.iter().map(listing::listed).collect()
         })
@@ -159,7 +159,7 @@ impl DocumentStore for MongoSink {
 
     fn delete<'a>(&'a mut self, topic: &'a str, documents: &'a [Document]) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            let namespace = self.settings.of(topic)?.namespace(topic);
+            let namespace = self.settings.of(topic)?.namespace(topic)?;
             let delete = |document| Statement::delete(Filter::by_id(listing::stored_id(document)?)?);
             let statements = documents.iter().map(delete).collect::<Result<Vec<_>>>()?;
             match self.writer.primary.write(&namespace, &statements).await? {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Config, Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Transform,
-    WarningKind, Warnings, repair,
+    Config, Data, Description, Error, Header, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup,
+    Transform,
 };
 
 use super::{envelope, is_blank, string};
@@ -67,7 +67,6 @@ struct NewRecordState {
     plans: SchemaCache<Plan>,
     /// The schema of the header `op` of a tombstone.
     text: Arc<Schema>,
-    warnings: Warnings,
 }
 
 struct Settings {
@@ -138,7 +137,7 @@ impl NewRecordState {
     }
 
     /// `older_mode` is the default of `delete.handling.mode`.
-    fn create(Setup { config, warnings, .. }: &Setup, older_mode: Option<&str>) -> Result<Box<dyn Transform>> {
+    fn create(Setup { config, .. }: &Setup, older_mode: Option<&str>) -> Result<Box<dyn Transform>> {
         if config.optional("drop.fields.header.name").is_some_and(|name| !name.is_empty()) {
             return Err(Problem::new("drop.fields.header.name", "is not supported; ReplaceField removes fields").into());
         }
@@ -163,7 +162,7 @@ impl NewRecordState {
             nulls: Nulls::new(config),
         };
         let text = Arc::new(Schema::new(Kind::String));
-        Ok(Box::new(Self { settings, plans: SchemaCache::default(), text, warnings: warnings.clone() }))
+        Ok(Box::new(Self { settings, plans: SchemaCache::default(), text }))
     }
 
     fn tombstone(&self, mut record: Record) -> Option<Record> {
@@ -181,7 +180,6 @@ impl Transform for NewRecordState {
             return Ok(self.tombstone(record));
         }
         let Some(layout) = envelope(record.value.schema.as_ref()) else { return Ok(Some(record)) };
-        let is_announced = repair::is_announced(&record);
         let settings = &self.settings;
         let plan = self.plans.get(layout.schema, || Plan::new(layout, settings))?;
         let mut event = layout.row(&mut record.value.value)?;
@@ -195,14 +193,11 @@ impl Transform for NewRecordState {
         let is_delete = event.values[plan.after.position] == Value::Null;
         let image = if is_delete { &plan.before } else { &plan.after };
         let mut value = event.take(image.position, Nulls::Null);
-        if value == Value::Null {
-            if !is_announced {
-                report_dropped(&self.warnings, &record.topic, &event, settings.deletes);
-            }
-            return Ok(None);
-        }
         if is_delete && settings.deletes == Deletes::Nothing {
             return Ok(None);
+        }
+        if value == Value::Null {
+            return check_rowless(&event).map(|()| None);
         }
 
         let mut row = layout.nested(image.position)?.row(&mut value)?;
@@ -227,6 +222,10 @@ impl Transform for NewRecordState {
             record.topic = topic.into();
         }
         Ok(Some(record))
+    }
+
+    fn scatters_rows(&self) -> bool {
+        self.settings.route_by.is_some()
     }
 }
 
@@ -316,16 +315,11 @@ impl Metadatum {
     }
 }
 
-/// Warns of an event that has neither row, if it has removed rows from its table.
-fn report_dropped(warnings: &Warnings, topic: &str, event: &Row<'_>, deletes: Deletes) {
-    let dropped = match string(event, "op").ok().flatten().as_deref() {
-        Some("t") => "a truncation",
-        Some("d") if deletes != Deletes::Nothing => "a delete without its old row",
-        _ => return,
-    };
-    let message = format!(
-        "ExtractNewRecordState has dropped {dropped} in {topic}, so copies keep rows that the table has lost. Empty \
-         them, and take a new snapshot."
-    );
-    warnings.raise_lasting(WarningKind::LostInput, &format!("removed rows of {topic}"), message);
+/// Fails if an event that has neither row is a delete. Truncations and messages are dropped.
+fn check_rowless(event: &Row<'_>) -> Result<()> {
+    if string(event, "op").ok().flatten().as_deref() != Some("d") {
+        return Ok(());
+    }
+    Err(Error::data("the delete has no old row in before")
+        .with_remedy("Let the source send the old row, or skip with errors.tolerance=all."))
 }

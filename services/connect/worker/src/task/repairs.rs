@@ -109,7 +109,7 @@ impl<'a> Repairs<'a> {
             && let Some((topic, notice)) = self.take_notice()
         {
             if !self.check_receipt(&topic, &notice).await? {
-                let job = self.prepare(topic, notice, pipeline).await?;
+                let job = self.prepare(topic, notice, pipeline, sink).await?;
                 self.pending.extend(job);
             }
         }
@@ -156,7 +156,8 @@ impl<'a> Repairs<'a> {
     fn is_shared(&self, repair: &Repair, pipeline: &mut Pipeline, store: &dyn DocumentStore) -> Result<bool> {
         let target = store.target(&repair.routed_topic)?;
         for partition in self.assigned.keys().filter(|partition| partition.topic != repair.topic) {
-            if store.target(&pipeline.route(partition.topic.as_str().into())?).is_ok_and(|other| other == target) {
+            if store.target(&pipeline.route(partition.topic.as_str().into())?.topic).is_ok_and(|other| other == target)
+            {
                 return Ok(true);
             }
         }
@@ -268,10 +269,21 @@ impl<'a> Repairs<'a> {
     }
 
     /// `None` if the notice is for an earlier topic of this name.
-    async fn prepare(&self, topic: String, notice: Notice, pipeline: &mut Pipeline) -> Result<Option<Job>> {
+    async fn prepare(
+        &self,
+        topic: String,
+        notice: Notice,
+        pipeline: &mut Pipeline,
+        sink: &mut dyn Sink,
+    ) -> Result<Option<Job>> {
         let Notice { id, begin, source, doubt, .. } = notice;
         let layout = self.admin.layout(&topic).await?.filter(|layout| begin.topic_id == Some(layout.id.to_string()));
         let Some(layout) = layout else { return Ok(None) };
+
+        let route = pipeline.route(topic.as_str().into())?;
+        if route.is_scattered && is_copy(sink, &route.topic)? {
+            return Err(repair::scattered_rows(&topic));
+        }
 
         let starts = self.admin.list_offsets(&topic, layout, EARLIEST, Isolation::ReadUncommitted).await?;
         let mut ends = self.admin.list_offsets(&topic, layout, LATEST, Isolation::ReadUncommitted).await?;
@@ -279,9 +291,19 @@ impl<'a> Repairs<'a> {
 
         let filter = pipeline.has_filter().then(|| "a filter of the sink may drop rows".to_owned());
         let provenance = Provenance { source, doubt: doubt.or(filter) };
-        let routed_topic = pipeline.route(topic.as_str().into())?;
-        let repair = Repair { id, topic, routed_topic, provenance, ends };
+        let repair = Repair { id, topic, routed_topic: route.topic, provenance, ends };
         Ok(Some(Job { repair, cursor: Cursor::new(begin.begins), prune: Prune::default() }))
+    }
+}
+
+/// Whether the sink's target for a routed topic has to lose the rows that its source has lost.
+pub(super) fn is_copy(sink: &mut dyn Sink, topic: &str) -> Result<bool> {
+    if !sink.follows_repairs() {
+        return Ok(false);
+    }
+    match sink.documents() {
+        Some(store) => Ok(store.target(topic)?.is_some()),
+        None => Ok(true),
     }
 }
 

@@ -17,12 +17,12 @@ use highwater_base::ids::{LeaderEpoch, Offset, TopicId};
 use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition, Topics};
 use highwater_connect_api::{
     AclOperation, Backlog, Error, Flush, Lag, LeaderEpochs, Need, Origin, Result, Sink, SinkBatch, SinkOffsets,
-    SourceOffsets, Task, TopicIds, WarningKind,
+    SourceOffsets, Task, TopicIds, WarningKind, repair,
 };
 use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
-use super::repairs::Repairs;
+use super::repairs::{Repairs, is_copy};
 use super::rewind::StoredPosition;
 use super::subscription::ReadableTopics;
 use super::{Request, Run, wrong_direction};
@@ -410,15 +410,40 @@ impl Reader<'_> {
 
     async fn add_record(&mut self, topic: &Arc<str>, origin: &Origin, raw: records::Record) -> Result<()> {
         let decoded = self.pipeline.decode(&self.run.host, topic, origin, &raw).await;
+        let is_unrepaired =
+            decoded.as_ref().is_ok_and(|record| repair::is_truncation(record) && !repair::is_announced(record));
+
         match decoded.and_then(|record| self.pipeline.transform(record)) {
             Ok(Some(record)) => {
                 self.batch.records.push(record);
                 self.dead_letters.remember(origin, raw);
             }
-            Ok(None) => self.run.note(|progress| progress.filtered += 1),
+            Ok(None) => {
+                if is_unrepaired {
+                    self.check_dropped_truncation(topic, origin).await?;
+                }
+                self.run.note(|progress| progress.filtered += 1);
+            }
             Err(fault) => self.dead_letters.add(origin, raw, &fault).await?,
         }
         Ok(())
+    }
+
+    /// Fails if a copy would keep the rows of a truncation that a transform has dropped, and that no repair follows.
+    async fn check_dropped_truncation(&mut self, topic: &Arc<str>, origin: &Origin) -> Result<()> {
+        let route = self.pipeline.route(Arc::clone(topic))?;
+        if self.pipeline.reads_outbox() || !is_copy(&mut *self.sink, &route.topic)? {
+            return Ok(());
+        }
+
+        // An earlier record must not bring back a row that the operator has deleted.
+        let Origin { partition, offset } = origin;
+        self.batch.ends.insert(TopicPartition::clone(partition), *offset);
+        self.put().await?;
+        self.flush(Flush::All).await?;
+
+        Err(Error::config(format_args!("offset {offset} of {partition} is a truncation that a transform drops"))
+            .with_remedy("Delete the table's rows from the copy yourself, and set repair.delete.enabled=false."))
     }
 
     /// Moves past transaction markers and aborted records, so that the group's lag reaches zero.

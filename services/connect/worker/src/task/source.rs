@@ -279,7 +279,7 @@ impl Writer<'_> {
         // The topic's end has to be past all earlier records.
         self.wait_for_acknowledgements(0).await?;
         let partition = repair::partition_of(&topic);
-        let topic = self.pipeline.route(topic)?;
+        let topic = self.pipeline.route(topic)?.topic;
         let Some(mut provenance) = end else {
             let offset = Begin::find(self.admin()?, &topic).await?.print();
             self.stored.offsets.insert(partition.clone(), offset.clone());
