@@ -152,14 +152,34 @@ def a_key_with_other_fields_raises_a_warning(it):
     it.wait_for_status("earlier", "identify their documents both by")
 
 
+def a_changed_key_stops_a_copy_before_it_leaves_a_document(it: Setting) -> None:
+    """The row got a second document, with a warning."""
+    insert = {"op": "c", "after": {"id": 1, "code": 7}}
+    by_id, by_code, keyless = [(key, insert) for key in ({"id": 1}, {"code": 7}, None)]
+    for name, records in {"rekeyed": [by_id, by_code], "keyed": [keyless, by_id], "unkeyed": [by_id, keyless]}.items():
+        it.produce(name, records)
+        it.put(name, HANDLER)
+        it.wait_for_status(name, f"the key of {name} has changed")
+        it.stop(name)
+        it.worker.call("PUT", f"/connectors/{name}/resume")
+        it.wait_for_status(name, f"the key of {name} has changed")
+        assert it.committed(name) == it.shop[name].count_documents({}) == 1
+
+        it.shop[name].delete_many({})
+        it.wait_for_offset(name, 2)
+        assert it.shop[name].count_documents({}) == 1
+        assert not it.lasting_warnings(name)
+
+
 def a_key_that_is_added_or_dropped_is_reported_once(it: Setting) -> None:
+    keys = HANDLER | {"repair.delete.enabled": False}
     keyed = ({"id": 1}, {"op": "c", "after": {"id": 1}})
     keyless = (None, keyed[1])
-    it.sink("running", [keyless, keyed], HANDLER)
+    it.sink("running", [keyless, keyed], keys)
     it.wait_for_lasting("running", "a random _id")
 
     for name, before, after in [("added", keyless, keyed), ("dropped", keyed, keyless)]:
-        it.sink(name, [before], HANDLER)
+        it.sink(name, [before], keys)
         assert not it.lasting_warnings(name)
         for offset, count in [(2, 1), (3, 0)]:
             it.stop(name)
@@ -259,6 +279,7 @@ def a_repair_stops_a_sink_whose_records_name_their_collection(it: Setting) -> No
 
 CHECKS = [a_repair_deletes_the_documents_that_its_source_has_lost,
           a_repair_stops_a_sink_whose_records_name_their_collection,
+          a_changed_key_stops_a_copy_before_it_leaves_a_document,
           a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
           a_truncation_without_a_repair_stops_the_task, a_reused_offset_is_reported_and_a_replay_is_not,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,

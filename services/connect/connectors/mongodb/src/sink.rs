@@ -72,9 +72,10 @@ impl MongoSink {
                     self.writer.skip_truncation(record, settings)?;
                 }
                 Ok(Effect::Write(namespace, statement)) => {
-                    let primary = &self.writer.primary;
-                    let has_envelopes = settings.has_envelopes();
-                    self.identities.check(&record.topic, &namespace, &statement, has_envelopes, primary).await?;
+                    if self.identities.may_stop(record, &statement, settings) {
+                        self.writer.maybe_write(run.take(), rejections).await?;
+                    }
+                    self.identities.check(record, &namespace, &statement, settings, &self.writer.primary).await?;
 
                     let complete = run.take_if(|run| !run.accepts(settings, &namespace, &statement));
                     self.writer.maybe_write(complete, rejections).await?;
