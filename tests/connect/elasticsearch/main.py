@@ -48,6 +48,44 @@ def a_schema_becomes_the_mapping_unless_a_template_has_one(it):
     assert mappings["own"]["mappings"] == own
 
 
+def debeziums_dates_are_searched_as_dates(it: Setting) -> None:
+    """They were numbers or text. An index that has them so, or that a user has mapped, still gets them unchanged."""
+    ms = 1_700_000_000_000
+    # For each type: its kind, a value in November 2023, and the values for -infinity and infinity.
+    types = {"Date": ("int32", 19_675, -2**31, 2**31 - 1),
+             "Timestamp": ("int64", ms, -9_223_372_036_832_400_000, 9_223_372_036_825_200_000),
+             "MicroTimestamp": ("int64", ms * 1000 + 1, -2**63, 2**63 - 1),
+             "NanoTimestamp": ("int64", ms * 10**6 + 1, -2**63, 2**63 - 1),
+             "ZonedTimestamp": ("string", "2023-11-14T22:13:20.000001Z", "-infinity", "infinity"),
+             "IsoDate": ("string", "2023-11-14Z", "-5877611-06-22Z", "+5877611-06-21Z"),
+             "IsoTimestamp": ("string", "2023-11-14T22:13:20Z", "-292275055-05-16T23:00:00Z",
+                              "+292278994-08-16T23:00:00Z")}
+    fields = [{"field": name, "type": kind, "name": f"io.debezium.time.{name}"} for name, (kind, *_) in types.items()]
+    schema = {"type": "struct", "fields": [{"field": "row", "type": "struct", "fields": fields}]}
+    documents = {key: {"row": {name: values[position] for name, values in types.items()}}
+                 for position, key in enumerate(["finite", "least", "greatest"], 1)}
+    records = [(key, {"schema": schema, "payload": document}) for key, document in documents.items()]
+
+    numeric = {"properties": {"row": {"properties": {"Date": {"type": "integer"}}}}}
+    it.search.call("PUT", "/dates-own", {"mappings": numeric | {"dynamic": False}})
+    it.search.call("PUT", "/dates-old", {"mappings": numeric | {"_meta": {"generated_by": "highwater-connect"}}})
+    for name in "dates", "dates-own", "dates-old":
+        it.create_topic(name)
+        it.write(name, [("absent", None), *records])
+        it.start(name, {"value.converter.schemas.enable": True, "behavior.on.null.values": "delete"})
+    it.expect("dates-old", 4, documents)
+    it.expect("dates-own", 4, documents)
+
+    it.wait_for_commit("dates", 4)
+    assert it.search.documents("dates")["finite"]["row"]["MicroTimestamp"] == "2023-11-14T22:13:20.000001Z"
+    ranges = {"least": {"lt": "2023-11-14"}, "finite": {"gte": "2023-11-14", "lt": "2023-11-15"},
+              "greatest": {"gte": "2023-11-15"}}
+    for name in types:
+        for key, bounds in ranges.items():
+            found = it.search.call("POST", "/dates/_search", {"query": {"range": {f"row.{name}": bounds}}})
+            assert [hit["_id"] for hit in found["hits"]["hits"]] == [key], (name, found)
+
+
 def the_mapping_follows_the_schema_and_a_deleted_index_is_reported(it):
     def write(**types):
         row = {"type": "struct", "field": "row", "fields": [{"field": name, "type": types[name]} for name in types]}
@@ -293,6 +331,7 @@ def the_index_equals_the_topic_despite_overload_a_crash_and_late_requests(it):
 
 TESTS = [
     a_schema_becomes_the_mapping_unless_a_template_has_one,
+    debeziums_dates_are_searched_as_dates,
     the_mapping_follows_the_schema_and_a_deleted_index_is_reported,
     fractions_without_a_schema_keep_their_digits,
     *repairs.TESTS,

@@ -2,11 +2,14 @@
 //!
 //! A document is what `JsonConverter` writes, except where that would not fit the mapping of its schema: a decimal is a
 //! number, a date is ISO 8601 text, and the entries of a map that is no object are `{"key":…,"value":…}`.
+//! [Debezium's dates](crate::dates) are converted for an index that has mapped them as dates.
 
 use highwater_calendar::iso;
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{Data, Error, Result};
 use highwater_connect_converters::json::{self, write_string};
+
+use crate::dates::DateType;
 
 /// The deepest nesting of a value. By default the server accepts 20 levels of objects.
 const DEPTH_MAX: usize = 100;
@@ -20,6 +23,7 @@ pub(crate) struct DocumentWriter {
 struct Encoder<'a> {
     writer: &'a mut DocumentWriter,
     schema: &'a Schema,
+    has_dates: bool,
     out: &'a mut Vec<u8>,
 }
 
@@ -30,11 +34,11 @@ impl DocumentWriter {
     }
 
     /// A JSON object on one line.
-    pub(crate) fn write(&mut self, data: &Data, ignores_schema: bool) -> Result<String> {
+    pub(crate) fn write(&mut self, data: &Data, ignores_schema: bool, has_dates: bool) -> Result<String> {
         let mut out = Vec::new();
         match &data.schema {
             Some(schema) if !ignores_schema => {
-                Encoder { writer: self, schema, out: &mut out }.value(schema.root(), &data.value, 0)?;
+                Encoder { writer: self, schema, has_dates, out: &mut out }.value(schema.root(), &data.value, 0)?;
             }
             _ => self.json.write(data, &mut out)?,
         }
@@ -54,6 +58,8 @@ impl Encoder<'_> {
         }
 
         let schema = self.schema;
+        let date = DateType::of(ty).filter(|_| self.has_dates).and_then(|date_type| date_type.convert(value));
+        let value = date.as_ref().unwrap_or(value);
         match (&ty.kind, value) {
             (_, Value::String(text)) => write_string(text, self.out),
             (_, Value::Decimal(number)) => self.text(&number.to_string()),

@@ -36,6 +36,8 @@ pub(crate) struct Destination {
     /// `None` for an alias or a data stream, whose indices come and go.
     pub uuid: Option<Rc<str>>,
     pub is_time_series: bool,
+    /// Whether its mapping has Debezium's dates as dates.
+    pub has_dates: bool,
     /// The UUIDs of the indices that the name resolves to, by index. Empty if the server has not described it.
     backing: Rc<BTreeMap<String, String>>,
 }
@@ -74,9 +76,14 @@ impl Indices {
         if self.targets.len() == TOPICS_MAX {
             self.targets.clear();
         }
-        let destination = describe(cluster, &name).await?;
+        let mut destination = describe(cluster, &name).await?;
         let new = Target { destination: destination.clone(), schemas: Vec::new(), checked_at: Instant::now() };
-        self.targets.entry(Arc::clone(&record.topic)).or_insert(new).schemas.extend(schema.cloned());
+        let target = self.targets.entry(Arc::clone(&record.topic)).or_insert(new);
+        if let Some(schema) = schema {
+            destination.has_dates = has_dates(cluster, &name).await?;
+            target.destination.has_dates = destination.has_dates;
+            target.schemas.push(Arc::clone(schema));
+        }
         Ok(destination)
     }
 
@@ -114,7 +121,7 @@ impl Destination {
 
         let uuid = backing.get(&**name).map(|uuid| Rc::from(uuid.as_str()));
         let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
-        Self { name: Rc::clone(name), uuid, is_time_series, backing: Rc::new(backing) }
+        Self { name: Rc::clone(name), uuid, is_time_series, has_dates: false, backing: Rc::new(backing) }
     }
 
     /// Whether a later description shows a deletion. An alias that has moved does not, since a reindex ends that way.
@@ -177,7 +184,7 @@ async fn ensure_target(
     schema: Option<&Schema>,
     warnings: &Warnings,
 ) -> Result<()> {
-    let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps));
+    let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps, true));
     if !exists(cluster, name).await? {
         if settings.has_external_targets {
             return Err(Error::config("it does not exist").with_remedy("Create it, or unset external.resource.usage."));
@@ -191,7 +198,7 @@ async fn ensure_target(
 
     match schema.zip(mapping) {
         _ if settings.data_stream.is_some() => Ok(()),
-        Some((schema, mapping)) => ensure_mapping(cluster, name, schema, mapping, warnings).await,
+        Some((schema, mapping)) => ensure_mapping(cluster, settings, name, schema, mapping, warnings).await,
         None => maybe_infer_doubles(cluster, name).await,
     }
 }
@@ -208,6 +215,7 @@ async fn maybe_infer_doubles(cluster: &mut Cluster, name: &str) -> Result<()> {
 
 async fn ensure_mapping(
     cluster: &mut Cluster,
+    settings: &Settings,
     name: &str,
     schema: &Schema,
     mut mapping: Json,
@@ -220,17 +228,14 @@ async fn ensure_mapping(
 
     let path = format!("{}/_mapping", encode(name));
     let indices: BTreeMap<String, Index> = cluster.call(Method::GET, &path, None).await?.parse()?;
-    let existing: Vec<_> = indices.values().map(|index| &index.mappings).filter(|own| **own != json!({})).collect();
+    let existing: Vec<_> =
+        indices.values().map(|index| &index.mappings).filter(|own| !mapping::is_blank(own)).collect();
     if !existing.iter().all(|own| mapping::is_generated(own)) {
         return Ok(());
     }
 
-    for field in mapping::numeric_dates(schema) {
-        let message = format!(
-            "The field {field} of the index {name} is a date of Debezium, and is indexed as a number. To search it as \
-             a date, set time.precision.mode=connect at the source, and use a new index."
-        );
-        warnings.raise(WarningKind::Other, &format!("{name}.{field}"), message);
+    if !existing.iter().all(|own| mapping::has_dates(own)) {
+        mapping = mapping::of(schema, settings.has_compact_maps, false).unwrap_or(mapping);
     }
 
     if !existing.is_empty() {
@@ -300,6 +305,12 @@ async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> 
     let path = format!("{}/_settings/index.uuid,index.mode", encode(name));
     let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
     Ok(Destination::new(name, &indices))
+}
+
+async fn has_dates(cluster: &mut Cluster, name: &str) -> Result<bool> {
+    let path = format!("{}/_mapping", encode(name));
+    let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
+    Ok(!indices.is_empty() && indices.values().all(|index| mapping::has_dates(&index["mappings"])))
 }
 
 /// Another task may have created the same.

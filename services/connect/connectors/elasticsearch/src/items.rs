@@ -94,12 +94,17 @@ pub(crate) fn version(record: &Record, origin: &Origin, position: &Position, set
     })
 }
 
-pub(crate) fn document(record: &Record, writer: &mut DocumentWriter, settings: &Settings) -> Result<String> {
+pub(crate) fn document(
+    record: &Record,
+    writer: &mut DocumentWriter,
+    settings: &Settings,
+    has_dates: bool,
+) -> Result<String> {
     if record.value.is_null() {
         return Ok(String::new());
     }
 
-    let document = writer.write(&record.value, settings.ignored_schemas.contains(&record.topic))?;
+    let document = writer.write(&record.value, settings.ignored_schemas.contains(&record.topic), has_dates)?;
     if let Some(stream) = &settings.data_stream {
         return with_timestamp(&document, stream, record.timestamp);
     }

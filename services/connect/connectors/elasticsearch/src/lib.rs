@@ -9,6 +9,7 @@
 
 mod bulk;
 mod cluster;
+mod dates;
 mod delivery;
 mod document;
 mod indices;

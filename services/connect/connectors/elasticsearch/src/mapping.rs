@@ -4,6 +4,8 @@ use highwater_connect_api::Object;
 use highwater_connect_api::model::{Field, Kind, Schema, StructId, Type};
 use serde_json::{Value as Json, json};
 
+use crate::dates::DateType;
+
 /// The server's default limit on nested objects.
 const DEPTH_MAX: usize = 20;
 /// The most types that are visited. Structs that share other structs can expand exponentially.
@@ -17,18 +19,20 @@ const GENERATOR: &str = "highwater-connect";
 struct Mapper<'a> {
     schema: &'a Schema,
     has_compact_maps: bool,
+    has_dates: bool,
     /// The structs around the current type.
     enclosing: Vec<StructId>,
     visited: usize,
 }
 
-/// The mapping of an index, if the schema names its fields.
-pub(crate) fn of(schema: &Schema, has_compact_maps: bool) -> Option<Json> {
-    let mut mapper = Mapper { schema, has_compact_maps, enclosing: Vec::new(), visited: 0 };
+/// The mapping of an index, if the schema names its fields. Without `has_dates`, Debezium's dates are numbers or text.
+pub(crate) fn of(schema: &Schema, has_compact_maps: bool, has_dates: bool) -> Option<Json> {
+    let mut mapper = Mapper { schema, has_compact_maps, has_dates, enclosing: Vec::new(), visited: 0 };
     let properties = mapper.mapping(schema.root(), 0)?.get_mut("properties")?.take();
 
     let mut mapping = without_fields();
     mapping["properties"] = properties;
+    mapping["_meta"]["debezium_dates"] = has_dates.into();
     Some(mapping)
 }
 
@@ -45,15 +49,14 @@ pub(crate) fn is_generated(mapping: &Json) -> bool {
     mapping["_meta"]["generated_by"] == GENERATOR
 }
 
-/// The top-level fields that are dates or timestamps of Debezium, and are mapped as integers.
-pub(crate) fn numeric_dates(schema: &Schema) -> Vec<&str> {
-    let Kind::Struct(id) = schema.root().kind else { return Vec::new() };
-    let dates = schema[id].fields().iter().filter(|field| {
-        let name = field.ty.name.as_deref().and_then(|name| name.strip_prefix("io.debezium.time."));
-        matches!(field.ty.kind, Kind::Int32 | Kind::Int64)
-            && matches!(name, Some("Date" | "Timestamp" | "MicroTimestamp" | "NanoTimestamp"))
-    });
-    dates.map(|field| field.name.as_str()).collect()
+/// Whether a mapping is empty, or is [`without_fields`] and has not inferred any.
+pub(crate) fn is_blank(mapping: &Json) -> bool {
+    *mapping == json!({}) || (is_generated(mapping) && mapping["properties"].is_null())
+}
+
+/// Whether a mapping has Debezium's dates as dates. A user's, or an earlier release's, expects them unchanged.
+pub(crate) fn has_dates(mapping: &Json) -> bool {
+    mapping["_meta"]["debezium_dates"] == true
 }
 
 /// Removes the fields that `existing` has, whose types cannot change. Returns the paths of those that lose digits there.
@@ -82,7 +85,9 @@ impl Mapper<'_> {
         let leaf = |name: &str| Some(json!({"type": name}));
         // With coercion, the server would index 9.99 as 9 after the field's type has changed.
         let integer = |name: &str| Some(json!({"type": name, "coerce": false}));
+        let instant = || Some(json!({"type": "date", "format": MILLISECONDS_FIRST}));
         match &ty.kind {
+            _ if self.has_dates && DateType::of(ty).is_some() => instant(),
             Kind::Any => None,
             Kind::Boolean => leaf("boolean"),
             Kind::Int8 => integer("byte"),
@@ -93,7 +98,7 @@ impl Mapper<'_> {
             Kind::Float64 | Kind::Decimal { .. } => leaf("double"),
             Kind::Bytes => leaf("binary"),
             Kind::Date => leaf("date"),
-            Kind::Time | Kind::Timestamp => Some(json!({"type": "date", "format": MILLISECONDS_FIRST})),
+            Kind::Time | Kind::Timestamp => instant(),
             Kind::String | Kind::Enum(_) => {
                 let keyword = json!({"type": "keyword", "ignore_above": KEYWORD_CHARS_MAX});
                 Some(json!({"type": "text", "fields": {"keyword": keyword}}))

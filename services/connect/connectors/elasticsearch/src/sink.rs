@@ -133,8 +133,8 @@ impl SearchSink {
             return Err(Error::config(cause).with_remedy("Set behavior.on.null.values to delete or ignore."));
         }
 
-        let document = items::document(record, &mut self.documents, &self.settings)?;
         let destination = self.indices.prepare(&mut self.cluster, &self.settings, record).await?;
+        let document = items::document(record, &mut self.documents, &self.settings, destination.has_dates)?;
         let target = destination.name;
         if let Some(uuid) = &destination.uuid {
             self.positions.note_index(&origin.partition, &target, uuid, self.settings.has_rows(&record.topic))?;

@@ -329,7 +329,7 @@ fn mapping_with_field(kind: Kind) -> Json {
     let mut builder = SchemaBuilder::default();
     let id = builder.declare("event");
     builder.define(id, vec![Field::new("v", kind)]);
-    mapping::of(&builder.finish(Kind::Struct(id)), true).unwrap()
+    mapping::of(&builder.finish(Kind::Struct(id)), true, true).unwrap()
 }
 
 /// A timestamp of 2020 ms was indexed as the year 2020.
@@ -346,15 +346,4 @@ fn a_mapping_forbids_truncation_and_infers_doubles() {
     let mapping = mapping_with_field(Kind::Int32);
     assert_eq!(mapping["properties"]["v"], json!({"type": "integer", "coerce": false}));
     assert_eq!(mapping["dynamic_templates"][0]["doubles"]["mapping"]["type"], "double");
-}
-
-#[test]
-fn debeziums_numeric_dates_are_found() {
-    let mut born = Field::new("born", Kind::Int32);
-    born.ty.name = Some("io.debezium.time.Date".to_owned());
-
-    let mut builder = SchemaBuilder::default();
-    let id = builder.declare("event");
-    builder.define(id, vec![born, Field::new("age", Kind::Int32)]);
-    assert_eq!(mapping::numeric_dates(&builder.finish(Kind::Struct(id))), ["born"]);
 }
