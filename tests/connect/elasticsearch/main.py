@@ -149,6 +149,48 @@ def a_topic_that_is_created_again_loses_no_record(it):
     it.wait_for_lasting("again", "are used again")
 
 
+def a_connector_with_a_new_name_continues_the_positions(it: Setting) -> None:
+    """It wrote the older values again, and gave new events the ids of those from a deleted topic."""
+    events = {"topics": "renamed", "key.ignore": True, "topic.index.map": "renamed:renamed-events"}
+    it.create_topic("renamed")
+    it.write("renamed", [("a", {"n": 0}), ("a", {"n": 1})])
+    for name, keys in {"first-rows": {"topics": "renamed"}, "first-events": events}.items():
+        it.start(name, keys)
+        it.wait_for_commit(name, 2)
+        it.stop(name)
+
+    seen = []
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        proxy.fault = lambda _: seen.append(it.search.documents("renamed")["a"])
+        it.start("second-rows", proxy.keys | {"topics": "renamed", "consumer.override.max.poll.records": 1})
+        it.expect("second-rows", 2, {"a": {"n": 1}}, "renamed")
+        assert seen == [{"n": 1}] * 2, seen
+        assert not it.lasting_warnings("second-rows")
+        it.stop("second-rows")
+
+    it.create_topic("renamed", again=True)
+    it.write("renamed", [("a", {"n": 2})])
+    it.start("second-events", events)
+    expected = {"renamed+0+0": {"n": 0}, "renamed+0+1": {"n": 1}, "renamed+0+0+1": {"n": 2}}
+    it.expect("second-events", 1, expected, "renamed-events")
+
+    it.stop("second-events")
+    it.search.call("DELETE", "/renamed-events")
+    it.start("third-events", events)
+    it.expect("third-events", 1, {"renamed+0+0": {"n": 2}}, "renamed-events")
+
+
+def a_new_index_keeps_deleted_versions_unless_a_template_decides(it: Setting) -> None:
+    """After a minute, a late request brought a deleted document back."""
+    template = {"index_patterns": ["brief"], "template": {"settings": {"gc_deletes": "5s"}}}
+    it.search.call("PUT", "/_index_template/brief", template)
+    for name, expected in {"lasting": "15m", "brief": "5s"}.items():
+        it.write(name, [("k", {})])
+        it.start(name)
+        it.wait_for_commit(name, 1)
+        assert it.search.call("GET", f"/{name}/_settings")[name]["settings"]["index"].get("gc_deletes") == expected
+
+
 def a_second_topic_with_lower_offsets_changes_the_same_documents(it):
     it.create_topic("high")
     it.create_topic("low")
@@ -181,18 +223,29 @@ def upserts_merge_through_an_alias(it):
     it.expect("merge", 5, {"a": {"x": "long", "y": 1, "z": 2}, "b": {"z": 3}}, "back")
 
 
-def the_deletion_of_an_index_behind_an_alias_is_reported(it):
-    def is_reported():
-        it.write("aliased", [("b", {"n": 2})])
-        return "was deleted" in str(it.worker.status("aliased"))
-
+def a_deleted_index_behind_an_alias_stops_the_task_until_a_replay(it: Setting) -> None:
+    """The next write created an index of the alias's name, which lacked the earlier records."""
     it.search.call("PUT", "/aliased-1", {"aliases": {"aliased": {}}})
     it.write("aliased", [("a", {"n": 1})])
     it.start("aliased")
     it.expect("aliased", 1, {"a": {"n": 1}}, "aliased-1")
 
+    it.stop("aliased")
     it.search.call("DELETE", "/aliased-1")
-    wait_for("a warning", is_reported)
+    it.write("aliased", [("b", {"n": 2})])
+    it.worker.call("PUT", "/connectors/aliased/resume")
+    it.wait_for_status("aliased", "was deleted, and lacks")
+    it.replay("aliased")
+    it.expect("aliased", 2, {"a": {"n": 1}, "b": {"n": 2}})
+
+    # A reindex ends with an alias in the place of the index, which is no deletion.
+    it.stop("aliased")
+    it.search.call("PUT", "/aliased-2", {})
+    it.search.call("POST", "/_aliases", {"actions": [{"remove_index": {"index": "aliased"}},
+                                                     {"add": {"index": "aliased-2", "alias": "aliased"}}]})
+    it.write("aliased", [("c", {"n": 3})])
+    it.worker.call("PUT", "/connectors/aliased/resume")
+    it.expect("aliased", 3, {"c": {"n": 3}}, "aliased-2")
 
 
 def bad_records_stop_the_task_until_they_are_tolerated(it):
@@ -337,10 +390,12 @@ TESTS = [
     *repairs.TESTS,
     a_replay_never_writes_an_older_value,
     a_topic_that_is_created_again_loses_no_record,
+    a_connector_with_a_new_name_continues_the_positions,
+    a_new_index_keeps_deleted_versions_unless_a_template_decides,
     a_second_topic_with_lower_offsets_changes_the_same_documents,
     a_header_can_supply_the_version,
     upserts_merge_through_an_alias,
-    the_deletion_of_an_index_behind_an_alias_is_reported,
+    a_deleted_index_behind_an_alias_stops_the_task_until_a_replay,
     bad_records_stop_the_task_until_they_are_tolerated,
     a_blocked_or_closed_index_skips_nothing,
     an_alias_without_a_write_index_skips_nothing,

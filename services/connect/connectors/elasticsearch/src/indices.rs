@@ -20,8 +20,13 @@ use crate::settings::{DataStream, Settings};
 const TOPICS_MAX: usize = 4096;
 /// The most schemas of a topic that a task adds to the mapping. The server infers the fields of further ones.
 const SCHEMAS_MAX: usize = 64;
+/// Stands in place of the UUID for an alias or a data stream.
+pub(crate) const ALIAS: &str = "alias";
 /// How often an index that gets records is checked for having been deleted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long an index keeps the version of a deleted document, against a request that is late. The server's default is a
+/// minute, and TCP retransmits for about this long. Each version takes some of the server's heap.
+const DELETED_VERSION_TIME: &str = "15m";
 
 /// The targets that are known to exist, by topic.
 pub(crate) struct Indices {
@@ -34,7 +39,7 @@ pub(crate) struct Indices {
 pub(crate) struct Destination {
     pub name: Rc<str>,
     /// `None` for an alias or a data stream, whose indices come and go.
-    pub uuid: Option<Rc<str>>,
+    uuid: Option<Rc<str>>,
     pub is_time_series: bool,
     /// Whether its mapping has Debezium's dates as dates.
     pub has_dates: bool,
@@ -97,8 +102,8 @@ impl Indices {
         target.checked_at = Instant::now();
         let current = describe(cluster, &target.destination.name).await?;
         if target.destination.is_replaced_by(&current) {
-            // The positions have the UUID of a plain index, and report its deletion.
-            if target.destination.uuid.is_none() {
+            // The positions report a deletion unless it is that of a data stream, which has no UUID.
+            if target.destination.uuid.is_none() && current.uuid.is_none() {
                 warn_of_deletion(&current.name, &self.warnings);
             }
             self.targets.remove(topic);
@@ -122,6 +127,11 @@ impl Destination {
         let uuid = backing.get(&**name).map(|uuid| Rc::from(uuid.as_str()));
         let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
         Self { name: Rc::clone(name), uuid, is_time_series, has_dates: false, backing: Rc::new(backing) }
+    }
+
+    /// What a position notes of it: its UUID, or [`ALIAS`]. `None` if the server has not described it.
+    pub(crate) fn incarnation(&self) -> Option<&str> {
+        self.uuid.as_deref().or((!self.backing.is_empty()).then_some(ALIAS))
     }
 
     /// Whether a later description shows a deletion. An alias that has moved does not, since a reindex ends that way.
@@ -194,6 +204,10 @@ async fn ensure_target(
         }
         // A mapping in this request would take precedence over those of templates.
         check_created(&cluster.call(Method::PUT, &encode(name), Some(&json!({}))).await?)?;
+
+        // The user need not have the privilege for settings, so a rejection is no error.
+        let path = format!("{}/_settings?preserve_existing=true", encode(name));
+        cluster.call(Method::PUT, &path, Some(&json!({"index.gc_deletes": DELETED_VERSION_TIME}))).await?;
     }
 
     match schema.zip(mapping) {
@@ -301,7 +315,7 @@ async fn exists(cluster: &mut Cluster, name: &str) -> Result<bool> {
     reply.check().map(|()| true)
 }
 
-async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> {
+pub(crate) async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> {
     let path = format!("{}/_settings/index.uuid,index.mode", encode(name));
     let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
     Ok(Destination::new(name, &indices))

@@ -7,6 +7,8 @@
 //! * `sent` is stored before any record below it is sent.
 //! * A position is stored only if nobody else has stored it since. That precedes every bulk request, and so fences a
 //!   task that has lost its partition.
+//! * A *link* names the position with which a partition was last written to a target. A connector that has written
+//!   nothing continues from there, so it keeps the versions and generated ids of one that had another name.
 //!
 //! Deliberately absent: resuming at the position. The group's offsets decide, so any tool can reset them.
 
@@ -18,13 +20,15 @@ use highwater_connect_api::{
     Context, Error, LeaderEpochs, Origin, Result, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings, restore,
 };
 use highwater_connect_net::http::Method;
+use highwater_http::percent::encode;
 use ring::digest::{SHA256, digest};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::bulk::{self, ItemReply};
 use crate::cluster::{Cluster, unexpected_response};
-use crate::indices::warn_of_deletion;
+use crate::indices::{self, ALIAS, warn_of_deletion};
 use crate::versions::Versions;
 
 /// The most indices whose UUIDs a position has. A transform can make any number of them.
@@ -43,6 +47,15 @@ struct Entry {
     /// The sequence number and the primary term of the stored document, if there is one.
     revision: Option<(i64, i64)>,
     position: Position,
+    /// Whether this run has stored its link.
+    is_linked: bool,
+}
+
+/// The stored document of a link.
+#[derive(Deserialize, Serialize)]
+struct Link {
+    /// The id of the position.
+    position_id: Option<String>,
 }
 
 /// The stored document.
@@ -92,19 +105,14 @@ impl Positions {
 
         for ((partition, id), document) in partitions.iter().zip(ids).zip(documents) {
             let mut position = document.source.unwrap_or_default();
-            let topic_id = topic_ids.get(&partition.topic);
-            if position.topic_id.as_ref().zip(topic_id).is_some_and(|(stored, current)| stored != current) {
-                position.start_generation(partition, "the topic was created again", &self.warnings);
-                position.leader_epoch = None;
-            }
+            position.note_topic_id(partition, topic_ids.get(&partition.topic).cloned(), &self.warnings);
             if committed.get(partition).is_none_or(|offset| *offset <= position.sent.start) {
                 position.note_reset(partition, &self.warnings);
             }
             position.name = self.name_of(partition);
-            position.topic_id = topic_id.cloned();
 
             let revision = document.seq_no.zip(document.primary_term);
-            self.open.insert(partition.clone(), Entry { id, revision, position });
+            self.open.insert(partition.clone(), Entry { id, revision, position, is_linked: false });
         }
         self.store(cluster, partitions.iter().collect()).await
     }
@@ -116,14 +124,50 @@ impl Positions {
     /// Starts a generation for each partition that was restored since its position was stored.
     pub(crate) fn note_epochs(&mut self, epochs: &LeaderEpochs) {
         for (partition, &current) in epochs {
-            let Some(Entry { position, .. }) = self.open.get_mut(partition) else { continue };
-            let stored = position.leader_epoch.replace(current);
-            if stored.is_some_and(|stored| {
-                restore::is_between(LeaderEpoch(stored.min(current)), LeaderEpoch(stored.max(current)))
-            }) {
-                position.start_generation(partition, "the cluster was restored", &self.warnings);
+            if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
+                position.note_epoch(partition, current, &self.warnings);
             }
         }
+    }
+
+    pub(crate) fn is_linked(&self, partition: &TopicPartition) -> bool {
+        self.open.get(partition).is_none_or(|entry| entry.is_linked)
+    }
+
+    /// Makes this connector the last writer of a partition to `target`, before the first record of a run.
+    pub(crate) async fn link(&mut self, cluster: &mut Cluster, partition: &TopicPartition, target: &str) -> Result<()> {
+        let link_id = hash(&json!([target, partition.topic, partition.index.0]).to_string());
+        let own = self.of(partition);
+        if own.generation == 0
+            && own.sent.is_empty()
+            && let Some(earlier) = self.find_predecessor(cluster, &link_id, target).await?
+            && let Some(Entry { position, .. }) = self.open.get_mut(partition)
+        {
+            position.continue_from(earlier, partition, &self.warnings);
+            self.store(cluster, [partition].into()).await?;
+        }
+
+        let Some(entry) = self.open.get_mut(partition) else { return Ok(()) };
+        entry.is_linked = true;
+        let link = json!(Link { position_id: Some(entry.id.clone()) });
+        let reply = cluster.call(Method::PUT, &format!("{}/_doc/{link_id}", encode(&self.index)), Some(&link)).await?;
+        reply.check().map_err(|error| self.about_index(error))
+    }
+
+    /// The position that a link names, unless the documents that it has written were deleted with their index.
+    async fn find_predecessor(&self, cluster: &mut Cluster, link_id: &str, target: &str) -> Result<Option<Position>> {
+        let link: Option<Link> = self.fetch(cluster, link_id).await?;
+        let Some(id) = link.and_then(|link| link.position_id) else { return Ok(None) };
+        let Some(earlier) = self.fetch::<Position>(cluster, &id).await? else { return Ok(None) };
+
+        let destination = indices::describe(cluster, &target.into()).await?;
+        let is_same = |current| current == ALIAS || earlier.indices.get(target).is_none_or(|known| known == current);
+        Ok(destination.incarnation().is_some_and(is_same).then_some(earlier))
+    }
+
+    async fn fetch<T: DeserializeOwned>(&self, cluster: &mut Cluster, id: &str) -> Result<Option<T>> {
+        let documents = bulk::fetch(cluster, &[(&self.index, id)]).await.map_err(|error| self.about_index(error))?;
+        Ok(documents.into_iter().find_map(|document| document.source))
     }
 
     /// Notes a record that is about to be sent.
@@ -155,6 +199,8 @@ impl Positions {
     ) -> Result<()> {
         match self.of(partition).indices.get(name) {
             Some(known) if known == uuid => return Ok(()),
+            // A reindex ends with an alias in the place of the index.
+            Some(_) if uuid == ALIAS => {}
             Some(_) if has_rows => {
                 return Err(Error::config(format_args!("the index {name} was deleted, and lacks the earlier records"))
                     .with_remedy("Stop the connector, reset its offsets, and resume it."));
@@ -286,6 +332,32 @@ impl Position {
     /// Whether `end` is inside a batch that an earlier run has sent without recording its outcome.
     pub(crate) fn is_inside_interrupted_batch(&self, end: i64) -> bool {
         self.written < end && end < self.sent.end
+    }
+
+    /// Takes the progress of another connector's position, but not its indices: this one has its own offsets.
+    fn continue_from(&mut self, earlier: Self, partition: &TopicPartition, warnings: &Warnings) {
+        let own = std::mem::replace(self, earlier);
+        self.name = own.name;
+        self.indices = own.indices;
+        self.note_topic_id(partition, own.topic_id, warnings);
+        if let Some(epoch) = own.leader_epoch {
+            self.note_epoch(partition, epoch, warnings);
+        }
+    }
+
+    fn note_topic_id(&mut self, partition: &TopicPartition, current: Option<String>, warnings: &Warnings) {
+        if self.topic_id.as_ref().zip(current.as_ref()).is_some_and(|(stored, current)| stored != current) {
+            self.start_generation(partition, "the topic was created again", warnings);
+            self.leader_epoch = None;
+        }
+        self.topic_id = current;
+    }
+
+    fn note_epoch(&mut self, partition: &TopicPartition, current: i32, warnings: &Warnings) {
+        let Some(stored) = self.leader_epoch.replace(current) else { return };
+        if restore::is_between(LeaderEpoch(stored.min(current)), LeaderEpoch(stored.max(current))) {
+            self.start_generation(partition, "the cluster was restored", warnings);
+        }
     }
 
     /// Notes that all records are read again, so a new index will lack none.

@@ -1,6 +1,7 @@
 //! The task: converts each batch, prepares its targets, delivers it, and reports the records that have failed.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use highwater_connect_api::repair::{self, Document, DocumentStore, Identity};
@@ -88,6 +89,12 @@ impl SearchSink {
         let mut failures = Vec::new();
         for record in records {
             let origin = origin_of(&record);
+            if !self.positions.is_linked(&origin.partition)
+                && let Ok(target) = self.settings.target_of(&record.topic)
+            {
+                self.positions.link(&mut self.cluster, &origin.partition, &target).await?;
+            }
+
             self.positions.note_sending(origin, record.timestamp);
             if record.value.is_null() && self.settings.tombstones == Tombstones::Reject {
                 let error = Error::data("the record is a tombstone")
@@ -135,8 +142,8 @@ impl SearchSink {
 
         let destination = self.indices.prepare(&mut self.cluster, &self.settings, record).await?;
         let document = items::document(record, &mut self.documents, &self.settings, destination.has_dates)?;
-        let target = destination.name;
-        if let Some(uuid) = &destination.uuid {
+        let target = Rc::clone(&destination.name);
+        if let Some(uuid) = destination.incarnation() {
             self.positions.note_index(&origin.partition, &target, uuid, self.settings.has_rows(&record.topic))?;
         }
 
