@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import capture
 import exactness
 import failures
+import partitions
 import repairs
 import replicas
 import round_trip
@@ -41,7 +42,7 @@ def run(server, checks):
 
 def main():
     checks = [*source.CHECKS, *exactness.CHECKS, *sink.CHECKS, *round_trip.CHECKS, *capture.CHECKS,
-              *surroundings.CHECKS, *replicas.CHECKS, *repairs.CHECKS, *failures.CHECKS]
+              *surroundings.CHECKS, *replicas.CHECKS, *repairs.CHECKS, *partitions.CHECKS, *failures.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
     on_postgres = [check for check in checks if check not in replicas.MARIADB_ONLY]

@@ -283,26 +283,6 @@ def a_truncation_that_a_transform_drops_stops_a_copy(it: Setting) -> None:
     assert not warnings(it, "jars")
 
 
-def a_repair_follows_changes_that_span_partitions(it: Setting) -> None:
-    with Postgres() as source:
-        source.sql("CREATE TABLE pages (id int PRIMARY KEY, code int NOT NULL, body text);"
-                   "ALTER TABLE pages ALTER body SET STORAGE EXTERNAL;"
-                   "INSERT INTO pages SELECT n, n, repeat('x', 3000) FROM generate_series(1, 6) n")
-        it.worker.put("pages-in", source.capture("site") | PARTITIONED)
-        wait_for("topic", lambda: it.read("site.public.pages"), interval=1)
-        it.sink("pages", REPLICA | {"topics": "site.public.pages"})
-        query = "SELECT id, code, length(body) FROM pages ORDER BY id"
-        it.expect(query, source.sql(query))
-
-        new_key = "ALTER TABLE pages DROP CONSTRAINT pages_pkey, ADD PRIMARY KEY (code); UPDATE pages SET body = 'y'"
-        for change, phrase in [("UPDATE pages SET id = id + 10", "unchanged large value"), (new_key, "its key, or")]:
-            source.sql(change)
-            expect_warning(it, "pages", phrase)
-            command(it, "snapshot", "pages-in", "public.pages", "--replace")
-            wait_for("the end of the warning", lambda: not warnings(it, "pages"), interval=0.5)
-            it.expect(query, source.sql(query))
-
-
 def a_repair_takes_updates_that_lack_a_required_large_value(it: Setting) -> None:
     with Postgres() as source:
         for database in source, it:
@@ -425,7 +405,6 @@ CHECKS = [
     a_removal_stops_a_sink_until_its_key_is_set,
     a_repair_stops_a_sink_that_spreads_rows_over_tables,
     a_truncation_that_a_transform_drops_stops_a_copy,
-    a_repair_follows_changes_that_span_partitions,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_truncation_does_not_silently_empty_a_shared_table,
     a_repair_names_the_table_that_its_user_may_not_create,

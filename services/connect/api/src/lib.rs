@@ -42,7 +42,9 @@ pub use self::plugin::{
 };
 pub use self::record::{Data, Header, Origin, Record};
 pub use self::redaction::replace_secrets;
-pub use self::sink::{Backlog, Flush, LeaderEpochs, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
+pub use self::sink::{
+    Backlog, Flush, LeaderEpochs, OffsetRanges, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds, TopicLookup,
+};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};
 pub use self::warning::{Warning, WarningChanges, WarningKind, Warnings};
 

@@ -1,6 +1,8 @@
 //! Tasks that write to another system.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
 
 use highwater_client_machine::TopicPartition;
 
@@ -9,6 +11,9 @@ use crate::{Error, Origin, Pending, Record, Result};
 
 /// For each partition, the offset of the next record to process.
 pub type SinkOffsets = BTreeMap<TopicPartition, i64>;
+
+/// For each partition, some consecutive offsets.
+pub type OffsetRanges = BTreeMap<TopicPartition, Range<i64>>;
 
 /// For each topic, its id as Kafka prints it: 22 characters of URL-safe base64. Brokers before Kafka 2.8 have none.
 pub type TopicIds = BTreeMap<String, String>;
@@ -23,6 +28,9 @@ pub type LeaderEpochs = BTreeMap<TopicPartition, i32>;
 ///
 /// After an error, and at any await point when the task has lost its partitions, the worker drops the sink.
 pub trait Sink {
+    /// Precedes all other calls.
+    fn attach(&mut self, _topics: Rc<dyn TopicLookup>) {}
+
     /// Takes over partitions, and returns the offsets that the target has for them. The worker resumes there, and where
     /// there is none, at the offset of the group, which `committed` has if there is one.
     ///
@@ -119,6 +127,15 @@ pub enum Flush {
     Due,
     /// Everything, because the task pauses, stops or loses partitions.
     All,
+}
+
+/// Tells a sink about all partitions of its topics, including those of other tasks.
+pub trait TopicLookup {
+    /// How many partitions a topic has.
+    fn partition_count<'a>(&'a self, topic: &'a str) -> Pending<'a, Result<usize>>;
+
+    /// For each partition, the offsets that precede its first record with at least this timestamp.
+    fn offsets_before<'a>(&'a self, topic: &'a str, timestamp: i64) -> Pending<'a, Result<OffsetRanges>>;
 }
 
 /// Applies `errors.tolerance` to records that the target cannot take.

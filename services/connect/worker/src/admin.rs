@@ -10,7 +10,9 @@ use highwater_client_machine::admin::coordinators::{self, FindError};
 use highwater_client_machine::admin::{self, group_offsets, groups, offsets, topics};
 use highwater_client_machine::{Target, TopicPartition};
 use highwater_client_session::Retry;
-use highwater_connect_api::{Error, ErrorKind, LeaderEpochs, Result, SinkOffsets, restore};
+use highwater_connect_api::{
+    Error, ErrorKind, LeaderEpochs, OffsetRanges, Pending, Result, SinkOffsets, TopicLookup, restore,
+};
 use highwater_wire::metadata::{MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Isolation, Uuid};
 
@@ -67,6 +69,12 @@ impl Admin {
         self.retry(attempt).await
     }
 
+    /// The layout of a topic that is being read.
+    pub async fn existing_layout(&self, topic: &str) -> Result<Layout> {
+        let layout = self.layout(topic).await?;
+        layout.ok_or_else(|| Error::unavailable(format_args!("topic {topic} has been deleted")))
+    }
+
     /// The names of all topics that the client may describe.
     pub async fn topic_names(&self) -> Result<Vec<String>> {
         let listing = self.retry(async || self.session.call(Target::Any, topics::list()).await).await?;
@@ -108,7 +116,8 @@ impl Admin {
         self.retry(attempt).await
     }
 
-    /// The offset of each partition at [`offsets::EARLIEST`] or [`offsets::LATEST`].
+    /// The offset of each partition at [`offsets::EARLIEST`], [`offsets::LATEST`] or a time; -1 for a later time
+    /// than any record has.
     pub async fn list_offsets(
         &self,
         topic: &str,
@@ -258,6 +267,30 @@ impl Admin {
         let is_transient =
             |outcome: &Result<T>| outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unavailable);
         retry.run(host, attempt, is_transient).await
+    }
+}
+
+impl TopicLookup for Admin {
+    fn partition_count<'a>(&'a self, topic: &'a str) -> Pending<'a, Result<usize>> {
+        Box::pin(async move { Ok(self.existing_layout(topic).await?.partitions) })
+    }
+
+    fn offsets_before<'a>(&'a self, topic: &'a str, timestamp: i64) -> Pending<'a, Result<OffsetRanges>> {
+        Box::pin(async move {
+            let layout = self.existing_layout(topic).await?;
+            let list = async |timestamp| self.list_offsets(topic, layout, timestamp, Isolation::ReadUncommitted).await;
+            let starts = list(offsets::EARLIEST).await?;
+            // A record that arrives after the search is newer, so the ends are listed first.
+            let ends = list(offsets::LATEST).await?;
+            let found = list(timestamp).await?;
+
+            let mut ranges = OffsetRanges::new();
+            for (partition, start) in starts {
+                let end = if found[&partition] < 0 { ends[&partition] } else { found[&partition] };
+                ranges.insert(partition, start..end);
+            }
+            Ok(ranges)
+        })
     }
 }
 

@@ -16,6 +16,7 @@ mod literal;
 mod migration;
 mod moved;
 mod offsets;
+mod order;
 mod outdated;
 mod queue;
 mod replacement;

@@ -126,8 +126,7 @@ impl Pruner<'_> {
     /// The offsets below which the sink may have read, for all partitions.
     async fn ends(&self) -> Result<SinkOffsets> {
         let topic = &self.repair.topic;
-        let layout = self.admin.layout(topic).await?;
-        let layout = layout.ok_or_else(|| Error::unavailable(format_args!("topic {topic} has been deleted")))?;
+        let layout = self.admin.existing_layout(topic).await?;
         self.admin.list_offsets(topic, layout, LATEST, Isolation::ReadCommitted).await
     }
 

@@ -112,17 +112,20 @@ async fn consume(run: &Run, mut reader: Reader<'_>) -> Result<BTreeSet<String>> 
 
 async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> {
     let recipe = &run.recipe;
-    let Task::Sink(sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
+    let Task::Sink(mut sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
     let dead_letters = DeadLetters::open(run).await?;
 
     // The reader resets positions itself, so that it finds out what a reset would skip.
     let fixed = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
     let session = recipe.session(&run.host, Role::Consumer, &fixed)?;
     session.operate(Operation::Subscribe { group: recipe.group(), topics });
+    let admin = || Admin { host: Rc::clone(&run.host), session: session.clone() };
+    sink.attach(Rc::new(admin()));
+
     let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|text| text.trim().parse().ok());
     Ok(Reader {
         run,
-        repairs: Repairs::new(run, Admin { host: Rc::clone(&run.host), session: session.clone() }),
+        repairs: Repairs::new(run, admin()),
         session,
         sink,
         pipeline: Pipeline::new(recipe)?,

@@ -30,6 +30,8 @@ pub struct Change<'a> {
     pub values: Fields<'a>,
     /// If the source row's key has changed: for the delete its new key, and for the insert its old one.
     pub other_key: Option<Fields<'a>>,
+    /// Whether the other half of that change may be in another partition.
+    pub is_split: bool,
     pub is_envelope: bool,
     pub hints: &'a Hints,
     /// The source's columns, if the table may be altered to follow them.
@@ -72,6 +74,7 @@ impl<'a> Change<'a> {
             key: Vec::new(),
             values: Vec::new(),
             other_key: None,
+            is_split: false,
             is_envelope,
             hints: &extras.hints,
             lineage,

@@ -44,6 +44,8 @@ pub enum Step {
     Add(String),
     /// Changes what exists. No record is skipped if it fails.
     Alter(String),
+    /// The same for the primary key.
+    Rekey(String),
     /// Sets comments, which only the table's owner can.
     Mark(String),
 }
@@ -75,7 +77,7 @@ impl Migration<'_> {
             }
         }
 
-        let constraints = || self.change_key().or_else(|| self.allow_nulls()).map(Step::Alter);
+        let constraints = || self.change_key().map(Step::Rekey).or_else(|| self.allow_nulls().map(Step::Alter));
         Ok(self.mark().map(Step::Mark).or_else(constraints))
     }
 
@@ -328,8 +330,17 @@ impl Migration<'_> {
 
 impl Step {
     pub fn statement(&self) -> &str {
-        let (Self::Add(statement) | Self::Alter(statement) | Self::Mark(statement)) = self;
+        let (Self::Add(statement) | Self::Alter(statement) | Self::Rekey(statement) | Self::Mark(statement)) = self;
         statement
+    }
+
+    /// Whether an older record of another partition could undo it. A mark's LSN prevents that for a column.
+    pub fn needs_order(&self, change: &Change<'_>) -> bool {
+        match self {
+            Self::Rekey(_) => true,
+            Self::Alter(_) => change.lineage.is_some() && change.lsn == 0,
+            Self::Add(_) | Self::Mark(_) => false,
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! Large values of a row whose key changes.
 //!
-//! The source sends a delete and an insert, with placeholders for the large values that have not changed. The two may
-//! be in different partitions, so either may come first, in any task. An insert that comes first reads the old row. A
-//! delete that comes first saves the values in a table of the sink, from which the insert takes them.
+//! The source sends a delete and an insert, with placeholders for the large values that have not changed. The delete
+//! saves the values in a table of the sink, from which the insert takes them. If the two may be in different
+//! partitions, the insert waits until the values are there. A sink that skips deletes reads the old row.
 
 use highwater_connect_api::Result;
 use ring::digest::{SHA256, digest};
@@ -21,9 +21,11 @@ pub struct Move<'a> {
     pub table: &'a Table,
     pub old: &'a str,
     pub new: &'a str,
+    /// Its LSN, if the halves may be in different partitions. One half can then overtake an equal, earlier change.
+    pub lsn: Option<u64>,
 }
 
-/// Creates the table, and deletes the values whose insert never came.
+/// Creates the table, and deletes the values whose insert came first or never.
 pub async fn prepare(connection: &mut Connection, settings: &Settings) -> Result<()> {
     let name = table_name(settings);
     let bytes = if settings.dialect == Dialect::Postgres { "text" } else { "longblob" };
@@ -42,16 +44,16 @@ pub fn stored_value(table: &Table, column: usize, condition: &str) -> String {
 }
 
 impl Move<'_> {
-    /// The statements that save the old row's values, unless the new row has them already.
+    /// The statements that save the old row's values. A row with the new key may be another, whose delete is late.
     pub fn save(&self, key: &[usize]) -> Vec<String> {
-        let Self { table: Table { name, quoted, .. }, old, new, .. } = self;
+        let Self { table: Table { name, quoted, .. }, old, .. } = self;
         let dialect = self.settings.dialect;
         let cast = if dialect == Dialect::Postgres { "::text" } else { "" };
         let saved = self.saved_table();
         let save = |column: usize| {
             format!(
                 "INSERT INTO {saved} (id, content, saved_on) SELECT {}, {}{cast}, CURRENT_DATE FROM {name} WHERE {old} \
-                 AND NOT EXISTS (SELECT 1 FROM {name} WHERE {new}) LIMIT 1",
+                 LIMIT 1",
                 self.id(column),
                 quoted[column],
             )
@@ -76,9 +78,18 @@ impl Move<'_> {
 
     /// The statement that deletes the saved values, if there can be any.
     pub fn discard(&self, key: &[usize]) -> Vec<String> {
+        self.saved_rows(key).map(|rows| format!("DELETE {rows}")).into_iter().collect()
+    }
+
+    /// A query that has rows once the values are saved, if there can be any.
+    pub fn find_saved(&self, key: &[usize]) -> Option<String> {
+        self.saved_rows(key).map(|rows| format!("SELECT 1 {rows}"))
+    }
+
+    /// `FROM` and `WHERE` for the saved values.
+    fn saved_rows(&self, key: &[usize]) -> Option<String> {
         let ids: Vec<_> = self.large_columns(key).map(|column| self.id(column)).collect();
-        let statement = format!("DELETE FROM {} WHERE id IN ({})", self.saved_table(), ids.join(", "));
-        if ids.is_empty() { Vec::new() } else { vec![statement] }
+        (!ids.is_empty()).then(|| format!("FROM {} WHERE id IN ({})", self.saved_table(), ids.join(", ")))
     }
 
     /// The columns outside the key whose values may be too large for the source to repeat.
@@ -97,7 +108,10 @@ impl Move<'_> {
 
     /// A literal that both halves of the change compute alike.
     fn id(&self, column: usize) -> String {
-        let identity = [&self.table.name, &self.table.quoted[column], self.old, self.new].join("\0");
+        let mut identity = [&self.table.name, &self.table.quoted[column], self.old, self.new].join("\0");
+        if let Some(lsn) = self.lsn {
+            identity += &format!("\0{lsn}");
+        }
         format!("'{}'", hex::encode(digest(&SHA256, identity.as_bytes())))
     }
 

@@ -169,10 +169,6 @@ impl OffsetTable {
         format!("SELECT partition_id, next_offset FROM {} WHERE {} AND topic = {topic}", self.table, self.is_own())
     }
 
-    pub async fn has_several_partitions(&self, connection: &mut Connection, topic: &str) -> Result<bool> {
-        connection.exists(&format!("{} AND partition_id > 0", self.query_of_topic(topic))).await
-    }
-
     /// The committed offsets of a topic, and its last repair. With `locks`, no task commits until the transaction ends.
     pub async fn read_topic(
         &self,

@@ -58,12 +58,14 @@ pub struct Table {
 pub enum Target {
     /// It has a column for each field.
     Ready(Rc<Table>),
-    /// It is ready after a migration that older records in other partitions would undo.
+    /// It is ready after a migration that must precede the newer records of all partitions.
     Reshaped(Rc<Table>),
     /// It does not exist, and only rows would be deleted.
     Missing,
     /// It has to be altered, after the earlier writes to it are committed.
     InUse,
+    /// It has to be altered by [`Tables::reshape`], after the older records of all partitions are committed.
+    Unordered,
     /// Its rows prevent a migration, as when they have no value for a new key.
     Outdated(Error),
 }
@@ -116,10 +118,22 @@ impl Tables {
         match (Migration { settings, table: &table, change }).next_step()? {
             None => Ok(Target::Ready(table)),
             Some(_) if is_in_use => Ok(Target::InUse),
-            Some(_) => match self.migrate(connection, settings, change).await? {
-                Target::Ready(altered) if table.is_reshaped(&altered, change) => Ok(Target::Reshaped(altered)),
-                other => Ok(other),
-            },
+            Some(_) => self.migrate(connection, settings, change, false).await,
+        }
+    }
+
+    /// Makes the migration for which [`Self::prepare`] has returned [`Target::Unordered`].
+    pub async fn reshape(
+        &mut self,
+        connection: &mut Connection,
+        settings: &Settings,
+        change: &Change<'_>,
+    ) -> Result<Target> {
+        // Another task may have made it meanwhile.
+        let table = self.describe_with_attributes(connection, &change.table).await?;
+        match self.migrate(connection, settings, change, true).await? {
+            Target::Ready(altered) if table.is_reshaped(&altered, change) => Ok(Target::Reshaped(altered)),
+            other => Ok(other),
         }
     }
 
@@ -129,6 +143,7 @@ impl Tables {
         connection: &mut Connection,
         settings: &Settings,
         change: &Change<'_>,
+        is_ordered: bool,
     ) -> Result<Target> {
         let mut previous: Option<(Step, Result<()>)> = None;
         for _ in 0..STEPS_MAX {
@@ -136,6 +151,9 @@ impl Tables {
             let Some(step) = Migration { settings, table: &table, change }.next_step()? else {
                 return Ok(Target::Ready(table));
             };
+            if !is_ordered && step.needs_order(change) {
+                return Ok(Target::Unordered);
+            }
 
             let Some((_, outcome)) = previous.take().filter(|(previous, _)| *previous == step) else {
                 if matches!(step, Step::Add(_)) {
@@ -152,14 +170,14 @@ impl Tables {
                 Step::Mark(_) if error.kind != ErrorKind::Unavailable => {
                     self.unmarkable.insert(change.table.clone());
                 }
-                Step::Alter(statement) if error.kind != ErrorKind::Unavailable => {
+                Step::Alter(statement) | Step::Rekey(statement) if error.kind != ErrorKind::Unavailable => {
                     let failure = Error::config(format_args!("{}, in: {statement}", error.cause));
                     if error.kind == ErrorKind::Data {
                         return Ok(Target::Outdated(failure.with_remedy(refill_remedy(&table))));
                     }
                     return Err(failure.with_remedy("Alter the table as its source was altered."));
                 }
-                Step::Add(_) | Step::Alter(_) | Step::Mark(_) => return Err(error),
+                Step::Add(_) | Step::Alter(_) | Step::Rekey(_) | Step::Mark(_) => return Err(error),
             }
         }
         Err(Error::data("the record's fields compete for the same columns"))

@@ -1,8 +1,8 @@
 //! A running sink task.
 //!
 //! When `put` returns, its rows and its offsets are committed, except in a partition that waits for a foreign key or
-//! a truncation. Records are rejected outside any transaction, since the dead-letter topic may be slow, and before the
-//! commit that passes them.
+//! other partitions. Records are rejected outside any transaction, since the dead-letter topic may be slow, and before
+//! the commit that passes them.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use highwater_connect_api::repair::{self, Progress, Repair, Rewritten};
 use highwater_connect_api::{
     Backlog, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch,
-    SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
+    SinkOffsets, TopicIds, TopicLookup, TopicPartition, WarningKind, Warnings,
 };
 
 use super::change::{Change, Extras};
@@ -20,6 +20,7 @@ use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_partial_key, wa
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
+use super::order::{Order, Others};
 use super::outdated::OutdatedTables;
 use super::queue::{Queue, origin};
 use super::replacement::{Barrier, Verdict};
@@ -35,8 +36,14 @@ use crate::dialect::TableName;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the other partitions are written before those that wait for a foreign key are tried again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// After this long, the wait for a foreign key is reported.
+/// After this long, a wait is reported.
 const WAIT_WARNING: Duration = Duration::from_secs(5);
+/// How long a migration waits at least, for older records of other partitions that have the same timestamp.
+const MIGRATION_WAIT_MIN: Duration = Duration::from_millis(500);
+/// How long an insert waits for the values of its old key at least. Their delete may have the same timestamp.
+const MOVE_WAIT_MIN: Duration = Duration::from_secs(30);
+/// How often the table of saved values loses those that are outdated.
+const MOVED_CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Writes the records of its partitions, each batch in one transaction with its offsets.
 pub struct SinkTask {
@@ -56,7 +63,8 @@ struct Writer {
     connection: Connection,
     settings: Rc<Settings>,
     tables: Tables,
-    has_moved_table: bool,
+    order: Order,
+    moved_table_prepared_at: Option<Instant>,
     warnings: Warnings,
 }
 
@@ -81,7 +89,14 @@ impl SinkTask {
     pub fn new(connection: Connection, settings: Settings, offsets: OffsetTable, warnings: Warnings) -> Self {
         let tables = Tables::new(warnings.clone());
         Self {
-            writer: Writer { connection, settings: Rc::new(settings), tables, has_moved_table: false, warnings },
+            writer: Writer {
+                connection,
+                settings: Rc::new(settings),
+                tables,
+                order: Order::default(),
+                moved_table_prepared_at: None,
+                warnings,
+            },
             offsets,
             queue: Queue::default(),
             outdated: OutdatedTables::default(),
@@ -95,6 +110,7 @@ impl SinkTask {
     /// Writes what it can of the queue, apart from the partitions in `waiting`.
     async fn drain(&mut self, waiting: &SinkOffsets, rejections: &mut dyn Rejections) -> Result<()> {
         self.writer.tables.forget_volatile(&self.writer.settings);
+        self.writer.order.forget_volatile();
         loop {
             self.outdated.skip_to_truncations(&mut self.queue, &self.writer.settings);
             let mut ends = self.queue.ends();
@@ -126,7 +142,7 @@ impl SinkTask {
             let has_advanced = self.queue.advance(&prepared.ends);
             self.committed.extend(prepared.ends);
             self.last_used = Instant::now();
-            // Another transaction follows only for records that had to wait for this commit to alter their table.
+            // Another transaction follows only for records that may have waited for this commit.
             if !has_advanced || !prepared.precedes_migration {
                 return Ok(());
             }
@@ -246,7 +262,7 @@ impl Writer {
         }
 
         for (hazard, topic, table) in &prepared.hazards {
-            if offsets.has_several_partitions(&mut self.connection, topic).await? {
+            if self.order.has_several_partitions(topic).await? {
                 hazard.warn(table, &self.warnings);
             }
         }
@@ -275,13 +291,13 @@ impl Writer {
             && change.hints.replacement.is_none()
             && repair::is_announced(record)
             && settings.follows_repairs()
-            && offsets.has_several_partitions(&mut self.connection, &origin.partition.topic).await?
+            && self.order.has_several_partitions(&origin.partition.topic).await?
         {
             return Ok(true);
         }
 
         let (Action::Truncate, Some(replacement)) = (change.action, &change.hints.replacement) else {
-            return self.prepare_change(record, change, prepared).await;
+            return self.prepare_change(record, change, offsets, prepared).await;
         };
 
         let barrier = Barrier { settings, offsets, replacement, origin, table: &change.table, age: queue.age(origin) };
@@ -289,14 +305,10 @@ impl Writer {
             Verdict::Truncate => {
                 // Another task may have created the table a moment ago.
                 self.tables.forget_volatile(settings);
-                self.prepare_change(record, change, prepared).await
+                self.prepare_change(record, change, offsets, prepared).await
             }
             Verdict::Wait => {
-                if barrier.age >= WAIT_WARNING {
-                    let partition = origin.partition.to_string();
-                    let message = format!("{partition} waits until all partitions have reached a truncation");
-                    self.warnings.raise(WarningKind::StalledInput, &partition, message);
-                }
+                self.report_wait(origin, barrier.age, "all partitions have reached a truncation");
                 Ok(false)
             }
             Verdict::Skip => Ok(true),
@@ -313,19 +325,17 @@ impl Writer {
         &mut self,
         record: &'a Record,
         mut change: Change<'a>,
+        offsets: &OffsetTable,
         prepared: &mut Prepared,
     ) -> Result<bool> {
-        let Self { connection, settings, tables, .. } = self;
-        let is_in_use = prepared.tables.contains(&change.table);
+        let settings = &*Rc::clone(&self.settings);
         let topic = &origin(record).partition.topic;
-        let write = match tables.prepare(connection, settings, &mut change, topic, is_in_use).await? {
-            Target::Ready(table) => Write::new(table, &change, settings)?,
-            Target::Reshaped(table) => {
-                prepared.note_hazard(Hazard::Migration, record, &table.name);
-                Write::new(table, &change, settings)?
-            }
+        change.is_split = change.other_key.is_some() && self.order.has_several_partitions(topic).await?;
+
+        let write = match self.prepare_table(record, &mut change, offsets, prepared).await? {
+            Target::Ready(table) | Target::Reshaped(table) => Write::new(table, &change, settings)?,
             Target::Missing => return Ok(true),
-            Target::InUse => return Ok(false),
+            Target::InUse | Target::Unordered => return Ok(false),
             Target::Outdated(error) if settings.truncates && change.is_envelope => {
                 prepared.outdated.push((TopicPartition::clone(&origin(record).partition), change.table, error));
                 return Ok(false);
@@ -334,13 +344,12 @@ impl Writer {
         };
 
         // The server would close the connection. The margin is for the rest of the statement.
-        if write.bytes() > connection.statement_bytes_max().saturating_sub(SCRIPT_BYTES).max(SCRIPT_BYTES) {
+        if write.bytes() > self.connection.statement_bytes_max().saturating_sub(SCRIPT_BYTES).max(SCRIPT_BYTES) {
             return Err(Error::data(format_args!("the row has {} bytes, more than the server takes", write.bytes()))
                 .with_remedy("Raise the server's max_allowed_packet."));
         }
-        if change.other_key.is_some() && !self.has_moved_table {
-            moved::prepare(connection, settings).await?;
-            self.has_moved_table = true;
+        if change.other_key.is_some() && !self.prepare_move(record, &change, &write, offsets).await? {
+            return Ok(false);
         }
 
         let table = &write.table.name;
@@ -349,10 +358,12 @@ impl Writer {
             divergence::resolve(&write.table, &self.warnings).await;
         } else if change.action == Action::Truncate {
             prepared.note_hazard(Hazard::Truncation, record, table);
-            if !settings.is_exclusive(&change.table) && !tables.claims.holds(connection, &change.table, topic).await? {
+            if !settings.is_exclusive(&change.table)
+                && !self.tables.claims.holds(&mut self.connection, &change.table, topic).await?
+            {
                 warn_of_removed_rows(&change.table, topic, &self.warnings);
             }
-        } else if write.reads && change.other_key.is_some() {
+        } else if write.reads && change.is_split && !settings.deletes {
             prepared.note_hazard(Hazard::MovedValue, record, table);
         }
         warn_of_partial_key(record, &change, &write, &self.warnings);
@@ -360,6 +371,80 @@ impl Writer {
         prepared.tables.insert(change.table);
         prepared.entries.push(Entry { write, origin: origin(record).clone() });
         Ok(true)
+    }
+
+    /// Creates or alters the table of a change, unless older records of other partitions need it as it is.
+    async fn prepare_table(
+        &mut self,
+        record: &Record,
+        change: &mut Change<'_>,
+        offsets: &OffsetTable,
+        prepared: &mut Prepared,
+    ) -> Result<Target> {
+        let Self { connection, settings, tables, order, .. } = self;
+        let origin = origin(record);
+        let topic = &origin.partition.topic;
+        let is_in_use = prepared.tables.contains(&change.table);
+        let target = tables.prepare(connection, settings, change, topic, is_in_use).await?;
+        if !matches!(target, Target::Unordered) {
+            return Ok(target);
+        }
+
+        let waited = order.note_wait(origin);
+        let is_early = waited < MIGRATION_WAIT_MIN && order.has_several_partitions(topic).await?;
+        let others = order.others(connection, offsets, record).await?;
+        if is_early || others == Others::Behind {
+            self.report_wait(origin, waited, "all partitions have reached a migration");
+            return Ok(target);
+        }
+
+        let target = tables.reshape(connection, settings, change).await?;
+        if let (Target::Reshaped(table), Others::Ahead) = (&target, others) {
+            prepared.note_hazard(Hazard::Migration, record, &table.name);
+        }
+        Ok(target)
+    }
+
+    /// Returns false if one half of a change of a row's key has to wait for the other.
+    async fn prepare_move(
+        &mut self,
+        record: &Record,
+        change: &Change<'_>,
+        write: &Write,
+        offsets: &OffsetTable,
+    ) -> Result<bool> {
+        if self.moved_table_prepared_at.is_none_or(|at| at.elapsed() >= MOVED_CLEANUP_INTERVAL) {
+            moved::prepare(&mut self.connection, &self.settings).await?;
+            self.moved_table_prepared_at = Some(Instant::now());
+        }
+
+        let Some(query) = &write.prerequisite else { return Ok(true) };
+        let waited = self.order.note_wait(origin(record));
+        let is_overdue = waited >= MOVE_WAIT_MIN;
+
+        // Without an LSN, the saved values may be those of an equal, earlier change.
+        let is_behind = (is_overdue || change.lsn == 0)
+            && self.order.others(&mut self.connection, offsets, record).await? == Others::Behind;
+        if !is_behind && self.connection.exists(query).await? {
+            return Ok(true);
+        }
+        if is_behind || !is_overdue {
+            self.report_wait(origin(record), waited, "the old key of a row is deleted");
+            return Ok(false);
+        }
+
+        let cause = format!("the row has a new key, and {} lacks its large values", write.table.name);
+        Err(Error::data(cause).with_remedy(
+            "Skip it with errors.tolerance=all, and take a snapshot. REPLICA IDENTITY FULL prevents this.",
+        ))
+    }
+
+    /// Reports a record that has waited for long. `condition` is a clause.
+    fn report_wait(&self, origin: &Origin, waited: Duration, condition: &str) {
+        if waited >= WAIT_WARNING {
+            let partition = origin.partition.to_string();
+            self.warnings.raise(WarningKind::StalledInput, &partition, format!("{partition} waits until {condition}"));
+        }
     }
 }
 
@@ -370,6 +455,10 @@ impl Prepared {
 }
 
 impl Sink for SinkTask {
+    fn attach(&mut self, topics: Rc<dyn TopicLookup>) {
+        self.writer.order.attach(topics);
+    }
+
     fn open<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
@@ -442,6 +531,7 @@ impl Sink for SinkTask {
         self.offsets.release(partitions);
         self.queue.close(partitions);
         self.outdated.close(partitions);
+        self.writer.order.close(partitions);
         self.clear_ended_waits();
         self.committed.retain(|partition, _| !partitions.contains(partition));
     }

@@ -30,6 +30,8 @@ pub struct Write {
     /// Statements to run before and after it, for a row whose key has changed.
     pub before: Vec<String>,
     pub after: Vec<String>,
+    /// A query that must have rows first, since they come from another partition.
+    pub prerequisite: Option<String>,
 }
 
 impl Write {
@@ -45,7 +47,7 @@ impl Write {
 
         write.push_values(change, other.as_deref(), encoder, settings)?;
         if let Some(other) = &other {
-            write.add_move_statements(other, settings);
+            write.add_move_statements(change, other, settings);
         }
 
         write.check()?;
@@ -78,7 +80,7 @@ impl Write {
                 continue;
             }
             if change.keeps(name) || datum.is_placeholder(&settings.placeholder) {
-                self.keep(column, old, settings)?;
+                self.keep(change, column, old, settings)?;
                 continue;
             }
 
@@ -100,13 +102,19 @@ impl Write {
 
     /// Carries large values across a change of the key: the delete saves them, and the insert discards them after use.
     /// `other` is the condition that selects the row under its other key.
-    fn add_move_statements(&mut self, other: &str, settings: &Settings) {
+    fn add_move_statements(&mut self, change: &Change<'_>, other: &str, settings: &Settings) {
         let own = self.condition();
         let table = &self.table;
+        let lsn = change.is_split.then_some(change.lsn);
         if self.action == Action::Delete {
-            self.before = Move { settings, table, old: &own, new: other }.save(self.key_columns());
-        } else {
-            self.after = Move { settings, table, old: other, new: &own }.discard(self.key_columns());
+            self.before = Move { settings, table, old: &own, new: other, lsn }.save(self.key_columns());
+            return;
+        }
+
+        let arrival = Move { settings, table, old: other, new: &own, lsn };
+        self.after = arrival.discard(self.key_columns());
+        if change.is_split && self.reads && settings.deletes && self.action != Action::Update {
+            self.prerequisite = arrival.find_saved(self.key_columns());
         }
     }
 
@@ -121,6 +129,7 @@ impl Write {
             reads: false,
             before: Vec::new(),
             after: Vec::new(),
+            prerequisite: None,
         };
         for (name, datum) in key {
             let column = write.table.column_of(change, name).expect("the table was prepared for the change");
@@ -152,10 +161,11 @@ impl Write {
     }
 
     /// Keeps the stored value of a column. An upsert names it all the same: the row that it proposes must be valid.
-    fn keep(&mut self, column: usize, old: Option<&str>, settings: &Settings) -> Result<()> {
+    fn keep(&mut self, change: &Change<'_>, column: usize, old: Option<&str>, settings: &Settings) -> Result<()> {
         let new = self.condition();
+        let lsn = change.is_split.then_some(change.lsn);
         let value = match (old, self.action) {
-            (Some(old), _) => Move { settings, table: &self.table, old, new: &new }.value(column),
+            (Some(old), _) => Move { settings, table: &self.table, old, new: &new, lsn }.value(column),
             (None, Action::Upsert) => moved::stored_value(&self.table, column, &new),
             (None, _) => return Ok(()),
         };
