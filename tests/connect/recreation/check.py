@@ -194,12 +194,25 @@ def the_deletion_of_a_marker_does_not_stop_the_mirror(scene: Scene) -> None:
     scene.wait_for_numbers("marked", lambda: scene.copied("marked"), [0, 1])
 
 
+def the_copy_of_a_truncation_announces_no_repair(scene: Scene) -> None:
+    """Sinks skipped it and kept its rows, since they expected a notice that is not copied."""
+    scene.create("truncated", [])
+    producer = Producer({"bootstrap.servers": scene.bootstrap})
+    producer.produce("truncated", '{"op": "t"}', headers={"__highwater.announced": "true", "other": "kept"})
+    assert producer.flush(60) == 0
+
+    scene.worker.put("truncated", scene.mirror("truncated"))
+    [copy] = wait_for("the copy", lambda: consume(scene.bootstrap, "source.truncated"))
+    assert copy.headers() == [("other", b"kept")], copy.headers()
+
+
 def main() -> None:
     with Broker() as broker, Worker(broker.bootstrap, {"plugin.path": EXAMPLES}) as worker, Endpoint() as endpoint:
         scene = Scene(broker, worker)
         the_mirror_stores_positions_of_idle_topics_and_adopts_those_without_ids(scene)
         the_mirror_reports_what_it_cannot_copy(scene)
         the_deletion_of_a_marker_does_not_stop_the_mirror(scene)
+        the_copy_of_a_truncation_announces_no_repair(scene)
         every_record_of_each_incarnation_arrives_once(scene, endpoint)
     print("recreation: passed")
 

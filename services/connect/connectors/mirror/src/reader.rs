@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_base::ids::Offset;
 use highwater_client::Session;
 use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position};
-use highwater_connect_api::{Context, Error, Result, TopicPartition};
+use highwater_connect_api::{Context, Error, Result, TopicPartition, repair};
 use highwater_wire::records::Record;
 use tokio::time::{Instant, timeout_at};
 
@@ -101,9 +101,17 @@ pub(crate) fn session(context: &Context, side: Side) -> Result<Session> {
     })
 }
 
+/// Whether a record's copy has this header. No notice follows the copy of a truncation, so sinks must not wait for one.
+pub(crate) fn is_copied_header(key: &str) -> bool {
+    key != repair::ANNOUNCED_HEADER
+}
+
 /// A hash of everything that a record shares with its copy.
 pub(crate) fn fingerprint(record: &Record) -> u64 {
     let mut hasher = DefaultHasher::new();
-    (record.timestamp, &record.key, &record.value, &record.headers).hash(&mut hasher);
+    (record.timestamp, &record.key, &record.value).hash(&mut hasher);
+    for header in record.headers.iter().filter(|(key, _)| is_copied_header(key)) {
+        header.hash(&mut hasher);
+    }
     hasher.finish()
 }

@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::client_keys::Role;
 use crate::cluster::{Side, check};
 use crate::format::{self, StoredPosition};
-use crate::reader::Reader;
+use crate::reader::{Reader, is_copied_header};
 use crate::replica::{Replicas, Survey, TopicIds};
 use crate::schedule::POLL_WAIT_MAX;
 use crate::schemas::{self, SCHEMAS_TOPIC, Schemas};
@@ -507,13 +507,14 @@ impl Copied {
         span.count += 1;
         self.position = Position::Offset(Offset(span.end));
 
+        let headers = record.headers.into_iter().filter(|(key, _)| is_copied_header(key));
         Record {
             topic: Arc::clone(&self.remote),
             partition: Some(partition),
             timestamp: Some(record.timestamp).filter(|timestamp| *timestamp >= 0),
             key: format::data(record.key),
             value: format::data(record.value),
-            headers: record.headers.into_iter().map(|(key, value)| Header { key, data: format::data(value) }).collect(),
+            headers: headers.map(|(key, value)| Header { key, data: format::data(value) }).collect(),
             origin: None,
         }
     }

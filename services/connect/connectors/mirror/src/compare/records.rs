@@ -10,7 +10,7 @@ use highwater_wire::records::Record;
 
 use super::Comparison;
 use crate::cluster::Side;
-use crate::reader::fingerprint;
+use crate::reader::{fingerprint, is_copied_header};
 
 /// The records between two reports of progress.
 const PROGRESS_RECORDS: u64 = 256;
@@ -152,5 +152,7 @@ impl Scan<'_, '_> {
 /// Whether two records are equal. One without a timestamp gets one when it is copied.
 fn is_copy(original: &Record, copy: &Record) -> bool {
     let has_same_time = original.timestamp < 0 || original.timestamp == copy.timestamp;
-    has_same_time && original.key == copy.key && original.value == copy.value && original.headers == copy.headers
+    let [original_headers, copy_headers] =
+        [original, copy].map(|record| record.headers.iter().filter(|(key, _)| is_copied_header(key)));
+    has_same_time && original.key == copy.key && original.value == copy.value && original_headers.eq(copy_headers)
 }
