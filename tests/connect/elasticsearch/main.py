@@ -48,6 +48,44 @@ def a_schema_becomes_the_mapping_unless_a_template_has_one(it):
     assert mappings["own"]["mappings"] == own
 
 
+def debeziums_dates_are_searched_as_dates(it: Setting) -> None:
+    """They were numbers or text. An index that has them so, or that a user has mapped, still gets them unchanged."""
+    ms = 1_700_000_000_000
+    # For each type: its kind, a value in November 2023, and the values for -infinity and infinity.
+    types = {"Date": ("int32", 19_675, -2**31, 2**31 - 1),
+             "Timestamp": ("int64", ms, -9_223_372_036_832_400_000, 9_223_372_036_825_200_000),
+             "MicroTimestamp": ("int64", ms * 1000 + 1, -2**63, 2**63 - 1),
+             "NanoTimestamp": ("int64", ms * 10**6 + 1, -2**63, 2**63 - 1),
+             "ZonedTimestamp": ("string", "2023-11-14T22:13:20.000001Z", "-infinity", "infinity"),
+             "IsoDate": ("string", "2023-11-14Z", "-5877611-06-22Z", "+5877611-06-21Z"),
+             "IsoTimestamp": ("string", "2023-11-14T22:13:20Z", "-292275055-05-16T23:00:00Z",
+                              "+292278994-08-16T23:00:00Z")}
+    fields = [{"field": name, "type": kind, "name": f"io.debezium.time.{name}"} for name, (kind, *_) in types.items()]
+    schema = {"type": "struct", "fields": [{"field": "row", "type": "struct", "fields": fields}]}
+    documents = {key: {"row": {name: values[position] for name, values in types.items()}}
+                 for position, key in enumerate(["finite", "least", "greatest"], 1)}
+    records = [(key, {"schema": schema, "payload": document}) for key, document in documents.items()]
+
+    numeric = {"properties": {"row": {"properties": {"Date": {"type": "integer"}}}}}
+    it.search.call("PUT", "/dates-own", {"mappings": numeric | {"dynamic": False}})
+    it.search.call("PUT", "/dates-old", {"mappings": numeric | {"_meta": {"generated_by": "highwater-connect"}}})
+    for name in "dates", "dates-own", "dates-old":
+        it.create_topic(name)
+        it.write(name, [("absent", None), *records])
+        it.start(name, {"value.converter.schemas.enable": True, "behavior.on.null.values": "delete"})
+    it.expect("dates-old", 4, documents)
+    it.expect("dates-own", 4, documents)
+
+    it.wait_for_commit("dates", 4)
+    assert it.search.documents("dates")["finite"]["row"]["MicroTimestamp"] == "2023-11-14T22:13:20.000001Z"
+    ranges = {"least": {"lt": "2023-11-14"}, "finite": {"gte": "2023-11-14", "lt": "2023-11-15"},
+              "greatest": {"gte": "2023-11-15"}}
+    for name in types:
+        for key, bounds in ranges.items():
+            found = it.search.call("POST", "/dates/_search", {"query": {"range": {f"row.{name}": bounds}}})
+            assert [hit["_id"] for hit in found["hits"]["hits"]] == [key], (name, found)
+
+
 def the_mapping_follows_the_schema_and_a_deleted_index_is_reported(it):
     def write(**types):
         row = {"type": "struct", "field": "row", "fields": [{"field": name, "type": types[name]} for name in types]}
@@ -111,6 +149,48 @@ def a_topic_that_is_created_again_loses_no_record(it):
     it.wait_for_lasting("again", "are used again")
 
 
+def a_connector_with_a_new_name_continues_the_positions(it: Setting) -> None:
+    """It wrote the older values again, and gave new events the ids of those from a deleted topic."""
+    events = {"topics": "renamed", "key.ignore": True, "topic.index.map": "renamed:renamed-events"}
+    it.create_topic("renamed")
+    it.write("renamed", [("a", {"n": 0}), ("a", {"n": 1})])
+    for name, keys in {"first-rows": {"topics": "renamed"}, "first-events": events}.items():
+        it.start(name, keys)
+        it.wait_for_commit(name, 2)
+        it.stop(name)
+
+    seen = []
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        proxy.fault = lambda _: seen.append(it.search.documents("renamed")["a"])
+        it.start("second-rows", proxy.keys | {"topics": "renamed", "consumer.override.max.poll.records": 1})
+        it.expect("second-rows", 2, {"a": {"n": 1}}, "renamed")
+        assert seen == [{"n": 1}] * 2, seen
+        assert not it.lasting_warnings("second-rows")
+        it.stop("second-rows")
+
+    it.create_topic("renamed", again=True)
+    it.write("renamed", [("a", {"n": 2})])
+    it.start("second-events", events)
+    expected = {"renamed+0+0": {"n": 0}, "renamed+0+1": {"n": 1}, "renamed+0+0+1": {"n": 2}}
+    it.expect("second-events", 1, expected, "renamed-events")
+
+    it.stop("second-events")
+    it.search.call("DELETE", "/renamed-events")
+    it.start("third-events", events)
+    it.expect("third-events", 1, {"renamed+0+0": {"n": 2}}, "renamed-events")
+
+
+def a_new_index_keeps_deleted_versions_unless_a_template_decides(it: Setting) -> None:
+    """After a minute, a late request brought a deleted document back."""
+    template = {"index_patterns": ["brief"], "template": {"settings": {"gc_deletes": "5s"}}}
+    it.search.call("PUT", "/_index_template/brief", template)
+    for name, expected in {"lasting": "15m", "brief": "5s"}.items():
+        it.write(name, [("k", {})])
+        it.start(name)
+        it.wait_for_commit(name, 1)
+        assert it.search.call("GET", f"/{name}/_settings")[name]["settings"]["index"].get("gc_deletes") == expected
+
+
 def a_second_topic_with_lower_offsets_changes_the_same_documents(it):
     it.create_topic("high")
     it.create_topic("low")
@@ -143,18 +223,29 @@ def upserts_merge_through_an_alias(it):
     it.expect("merge", 5, {"a": {"x": "long", "y": 1, "z": 2}, "b": {"z": 3}}, "back")
 
 
-def the_deletion_of_an_index_behind_an_alias_is_reported(it):
-    def is_reported():
-        it.write("aliased", [("b", {"n": 2})])
-        return "was deleted" in str(it.worker.status("aliased"))
-
+def a_deleted_index_behind_an_alias_stops_the_task_until_a_replay(it: Setting) -> None:
+    """The next write created an index of the alias's name, which lacked the earlier records."""
     it.search.call("PUT", "/aliased-1", {"aliases": {"aliased": {}}})
     it.write("aliased", [("a", {"n": 1})])
     it.start("aliased")
     it.expect("aliased", 1, {"a": {"n": 1}}, "aliased-1")
 
+    it.stop("aliased")
     it.search.call("DELETE", "/aliased-1")
-    wait_for("a warning", is_reported)
+    it.write("aliased", [("b", {"n": 2})])
+    it.worker.call("PUT", "/connectors/aliased/resume")
+    it.wait_for_status("aliased", "was deleted, and lacks")
+    it.replay("aliased")
+    it.expect("aliased", 2, {"a": {"n": 1}, "b": {"n": 2}})
+
+    # A reindex ends with an alias in the place of the index, which is no deletion.
+    it.stop("aliased")
+    it.search.call("PUT", "/aliased-2", {})
+    it.search.call("POST", "/_aliases", {"actions": [{"remove_index": {"index": "aliased"}},
+                                                     {"add": {"index": "aliased-2", "alias": "aliased"}}]})
+    it.write("aliased", [("c", {"n": 3})])
+    it.worker.call("PUT", "/connectors/aliased/resume")
+    it.expect("aliased", 3, {"c": {"n": 3}}, "aliased-2")
 
 
 def bad_records_stop_the_task_until_they_are_tolerated(it):
@@ -293,15 +384,18 @@ def the_index_equals_the_topic_despite_overload_a_crash_and_late_requests(it):
 
 TESTS = [
     a_schema_becomes_the_mapping_unless_a_template_has_one,
+    debeziums_dates_are_searched_as_dates,
     the_mapping_follows_the_schema_and_a_deleted_index_is_reported,
     fractions_without_a_schema_keep_their_digits,
     *repairs.TESTS,
     a_replay_never_writes_an_older_value,
     a_topic_that_is_created_again_loses_no_record,
+    a_connector_with_a_new_name_continues_the_positions,
+    a_new_index_keeps_deleted_versions_unless_a_template_decides,
     a_second_topic_with_lower_offsets_changes_the_same_documents,
     a_header_can_supply_the_version,
     upserts_merge_through_an_alias,
-    the_deletion_of_an_index_behind_an_alias_is_reported,
+    a_deleted_index_behind_an_alias_stops_the_task_until_a_replay,
     bad_records_stop_the_task_until_they_are_tolerated,
     a_blocked_or_closed_index_skips_nothing,
     an_alias_without_a_write_index_skips_nothing,

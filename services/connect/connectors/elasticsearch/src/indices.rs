@@ -20,8 +20,13 @@ use crate::settings::{DataStream, Settings};
 const TOPICS_MAX: usize = 4096;
 /// The most schemas of a topic that a task adds to the mapping. The server infers the fields of further ones.
 const SCHEMAS_MAX: usize = 64;
+/// Stands in place of the UUID for an alias or a data stream.
+pub(crate) const ALIAS: &str = "alias";
 /// How often an index that gets records is checked for having been deleted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long an index keeps the version of a deleted document, against a request that is late. The server's default is a
+/// minute, and TCP retransmits for about this long. Each version takes some of the server's heap.
+const DELETED_VERSION_TIME: &str = "15m";
 
 /// The targets that are known to exist, by topic.
 pub(crate) struct Indices {
@@ -34,8 +39,10 @@ pub(crate) struct Indices {
 pub(crate) struct Destination {
     pub name: Rc<str>,
     /// `None` for an alias or a data stream, whose indices come and go.
-    pub uuid: Option<Rc<str>>,
+    uuid: Option<Rc<str>>,
     pub is_time_series: bool,
+    /// Whether its mapping has Debezium's dates as dates.
+    pub has_dates: bool,
     /// The UUIDs of the indices that the name resolves to, by index. Empty if the server has not described it.
     backing: Rc<BTreeMap<String, String>>,
 }
@@ -74,9 +81,14 @@ impl Indices {
         if self.targets.len() == TOPICS_MAX {
             self.targets.clear();
         }
-        let destination = describe(cluster, &name).await?;
+        let mut destination = describe(cluster, &name).await?;
         let new = Target { destination: destination.clone(), schemas: Vec::new(), checked_at: Instant::now() };
-        self.targets.entry(Arc::clone(&record.topic)).or_insert(new).schemas.extend(schema.cloned());
+        let target = self.targets.entry(Arc::clone(&record.topic)).or_insert(new);
+        if let Some(schema) = schema {
+            destination.has_dates = has_dates(cluster, &name).await?;
+            target.destination.has_dates = destination.has_dates;
+            target.schemas.push(Arc::clone(schema));
+        }
         Ok(destination)
     }
 
@@ -90,8 +102,8 @@ impl Indices {
         target.checked_at = Instant::now();
         let current = describe(cluster, &target.destination.name).await?;
         if target.destination.is_replaced_by(&current) {
-            // The positions have the UUID of a plain index, and report its deletion.
-            if target.destination.uuid.is_none() {
+            // The positions report a deletion unless it is that of a data stream, which has no UUID.
+            if target.destination.uuid.is_none() && current.uuid.is_none() {
                 warn_of_deletion(&current.name, &self.warnings);
             }
             self.targets.remove(topic);
@@ -114,7 +126,12 @@ impl Destination {
 
         let uuid = backing.get(&**name).map(|uuid| Rc::from(uuid.as_str()));
         let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
-        Self { name: Rc::clone(name), uuid, is_time_series, backing: Rc::new(backing) }
+        Self { name: Rc::clone(name), uuid, is_time_series, has_dates: false, backing: Rc::new(backing) }
+    }
+
+    /// What a position notes of it: its UUID, or [`ALIAS`]. `None` if the server has not described it.
+    pub(crate) fn incarnation(&self) -> Option<&str> {
+        self.uuid.as_deref().or((!self.backing.is_empty()).then_some(ALIAS))
     }
 
     /// Whether a later description shows a deletion. An alias that has moved does not, since a reindex ends that way.
@@ -177,7 +194,7 @@ async fn ensure_target(
     schema: Option<&Schema>,
     warnings: &Warnings,
 ) -> Result<()> {
-    let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps));
+    let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps, true));
     if !exists(cluster, name).await? {
         if settings.has_external_targets {
             return Err(Error::config("it does not exist").with_remedy("Create it, or unset external.resource.usage."));
@@ -187,11 +204,15 @@ async fn ensure_target(
         }
         // A mapping in this request would take precedence over those of templates.
         check_created(&cluster.call(Method::PUT, &encode(name), Some(&json!({}))).await?)?;
+
+        // The user need not have the privilege for settings, so a rejection is no error.
+        let path = format!("{}/_settings?preserve_existing=true", encode(name));
+        cluster.call(Method::PUT, &path, Some(&json!({"index.gc_deletes": DELETED_VERSION_TIME}))).await?;
     }
 
     match schema.zip(mapping) {
         _ if settings.data_stream.is_some() => Ok(()),
-        Some((schema, mapping)) => ensure_mapping(cluster, name, schema, mapping, warnings).await,
+        Some((schema, mapping)) => ensure_mapping(cluster, settings, name, schema, mapping, warnings).await,
         None => maybe_infer_doubles(cluster, name).await,
     }
 }
@@ -208,6 +229,7 @@ async fn maybe_infer_doubles(cluster: &mut Cluster, name: &str) -> Result<()> {
 
 async fn ensure_mapping(
     cluster: &mut Cluster,
+    settings: &Settings,
     name: &str,
     schema: &Schema,
     mut mapping: Json,
@@ -220,17 +242,14 @@ async fn ensure_mapping(
 
     let path = format!("{}/_mapping", encode(name));
     let indices: BTreeMap<String, Index> = cluster.call(Method::GET, &path, None).await?.parse()?;
-    let existing: Vec<_> = indices.values().map(|index| &index.mappings).filter(|own| **own != json!({})).collect();
+    let existing: Vec<_> =
+        indices.values().map(|index| &index.mappings).filter(|own| !mapping::is_blank(own)).collect();
     if !existing.iter().all(|own| mapping::is_generated(own)) {
         return Ok(());
     }
 
-    for field in mapping::numeric_dates(schema) {
-        let message = format!(
-            "The field {field} of the index {name} is a date of Debezium, and is indexed as a number. To search it as \
-             a date, set time.precision.mode=connect at the source, and use a new index."
-        );
-        warnings.raise(WarningKind::Other, &format!("{name}.{field}"), message);
+    if !existing.iter().all(|own| mapping::has_dates(own)) {
+        mapping = mapping::of(schema, settings.has_compact_maps, false).unwrap_or(mapping);
     }
 
     if !existing.is_empty() {
@@ -296,10 +315,16 @@ async fn exists(cluster: &mut Cluster, name: &str) -> Result<bool> {
     reply.check().map(|()| true)
 }
 
-async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> {
+pub(crate) async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> {
     let path = format!("{}/_settings/index.uuid,index.mode", encode(name));
     let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
     Ok(Destination::new(name, &indices))
+}
+
+async fn has_dates(cluster: &mut Cluster, name: &str) -> Result<bool> {
+    let path = format!("{}/_mapping", encode(name));
+    let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
+    Ok(!indices.is_empty() && indices.values().all(|index| mapping::has_dates(&index["mappings"])))
 }
 
 /// Another task may have created the same.
