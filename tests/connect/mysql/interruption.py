@@ -7,8 +7,8 @@ from servers import SMALL_COMMITS
 ROWS = 25_000
 
 
-def kill_in_table(it: Capture, table: str) -> None:
-    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0})
+def kill_in_table(it: Capture, table: str, keys: dict | None = None) -> None:
+    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0} | (keys or {}))
     it.wait_for_cursor(table)
     it.worker.kill()
     assert len(it.events(table)) < ROWS, "the table must be partly read"
@@ -27,6 +27,27 @@ def a_row_that_comes_and_goes_has_its_records(it: Capture) -> None:
     for table in ("items", "outbox"):
         assert [event["op"] for event in it.events(table) if event["op"] != "r"] == ["c", "u", "d"], table
         it.expect_exact_history(table)
+
+
+def changes(it: Capture, table: str) -> list[tuple[str, int]]:
+    return [(event["op"], (event["after"] or event["before"])["id"]) for event in it.events(table)]
+
+
+def a_keyless_row_that_comes_and_goes_has_its_records(it: Capture) -> None:
+    """It left no record. Where only `message.key.columns` gave it a key, a row that stayed had a `c` and an `r`."""
+    it.sql("CREATE TABLE log (id int, n int)", "CREATE TABLE named LIKE log")
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items", {"message.key.columns": f"{it.name}.named:id"})
+    for table in "log", "named":
+        it.fill(table, [1, 2])
+        it.sql(f"UPDATE {table} SET n = 1", f"DELETE FROM {table} WHERE id = 1")
+    it.worker.start()
+
+    it.catch_up()
+    for table in "log", "named":
+        assert changes(it, table) == [("c", 1), ("d", 1), ("r", 2)], changes(it, table)
+        it.expect_exact_history(table)
+    assert "weak_delivery" not in it.status()
 
 
 def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> None:
@@ -106,4 +127,5 @@ def an_xa_commit_during_the_snapshot_is_repaired_on_mariadb(it: Capture) -> None
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
           a_keyless_table_whose_sent_rows_change_stops_the_task, a_snapshot_without_its_lock_is_repaired,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
+          a_keyless_row_that_comes_and_goes_has_its_records,
           a_table_that_starts_over_has_a_lasting_warning, an_xa_commit_during_the_snapshot_is_repaired_on_mariadb]

@@ -129,10 +129,10 @@ impl Progress {
         self.has_sent_no_change(table, shared) && !self.is_in(table)
     }
 
-    /// Whether a table's changes are left to a later view. Without a key, a consumer could not tell that a row of the
-    /// snapshot is one that it has already.
+    /// Whether a table's changes are left to a later view. Without a primary key, nobody could tell that a row of the
+    /// snapshot is one that the stream has sent.
     pub fn drops_changes(&self, table: &Table, shared: &Shared) -> bool {
-        !table.has_record_key()
+        table.primary_key.is_empty()
             && self.has_sent_no_change(&table.name, shared)
             && (!self.is_in(&table.name) || self.checksum().is_some())
     }

@@ -70,22 +70,35 @@ impl Emitter<'_> {
             return;
         }
 
-        if let Some(progress) = &self.snapshot {
-            if progress.drops_changes(table, self.shared) {
-                return;
+        let earlier_records = self.batch.records.len();
+        match &self.snapshot {
+            Some(progress) if progress.drops_changes(table, self.shared) => self.maybe_announce(table, images, is_new),
+            Some(progress) => {
+                self.shared.history.note_record(&table.name);
+                if is_new && !progress.is_repeat() && self.shared.history.unread().contains(&table.name) {
+                    self.track_streamed_row(table, &images);
+                }
+                self.send_row(table, images, is_new);
             }
-            self.shared.history.note_record(&table.name);
-            if is_new && !progress.is_repeat() && self.shared.history.unread().contains(&table.name) {
-                self.track_streamed_row(table, &images);
-            }
+            None => self.send_row(table, images, is_new),
         }
 
         // A row that was sent before still counts in the transaction's metadata.
-        let earlier_records = self.batch.records.len();
-        self.send_row(table, images, is_new);
         if !is_new {
             self.batch.records.truncate(earlier_records);
         }
+    }
+
+    /// Sends an insert and a delete for a row that no later view has, and that would otherwise leave no record.
+    fn maybe_announce(&mut self, table: &Table, images: Images, is_new: bool) {
+        let [Some(before), after] = images else { return };
+        let remains = after.is_some_and(|after| table.has_same_key(&before, &after));
+        if remains || self.shared.settings.common.skips("c") {
+            return;
+        }
+
+        self.send_row(table, [None, Some(before.clone())], is_new);
+        self.send_row(table, [Some(before), None], is_new);
     }
 
     /// Keeps the first snapshot from sending a row whose insert the stream sends.
@@ -97,9 +110,6 @@ impl Emitter<'_> {
             None => !settings.common.skips("c"),
         });
         if table.primary_key.is_empty() {
-            if created.is_some() && table.has_record_key() {
-                streamed.warn_of_repeats(name, "the table has no primary key");
-            }
             return;
         }
 
