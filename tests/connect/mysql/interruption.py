@@ -70,6 +70,25 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     assert ".outbox" not in it.status()
 
 
+def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None:
+    """The new rows of `orders` fill more than one query, and `outbox` has no others."""
+    it.sql("CREATE TABLE orders LIKE items", "CREATE TABLE outbox LIKE items")
+    it.fill("items", range(ROWS))
+    it.fill("orders", [1, 2])
+    kill_in_table(it, "items")
+    it.fill("items", range(ROWS, ROWS + 2000))
+    it.fill("orders", [0, *range(3, 21_000)])
+    it.fill("outbox", range(20))
+    it.worker.start()
+
+    it.catch_up()
+    marks = [(event["after"]["id"], event["source"]["snapshot"]) for table in ("items", "orders", "outbox")
+             for event in it.events(table) if event["op"] == "r" and event["source"]["snapshot"] != "true"]
+    assert marks == [(0, "first"), (ROWS - 1, "last_in_data_collection"), (1, "first_in_data_collection"),
+                     (2, "last")], marks
+    it.expect_exact_history("orders")
+
+
 def a_table_that_starts_over_has_a_lasting_warning(it: Capture) -> None:
     it.fill("items", range(ROWS))
     kill_in_table(it, "items")
@@ -127,5 +146,5 @@ def an_xa_commit_during_the_snapshot_is_repaired_on_mariadb(it: Capture) -> None
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
           a_keyless_table_whose_sent_rows_change_stops_the_task, a_snapshot_without_its_lock_is_repaired,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
-          a_keyless_row_that_comes_and_goes_has_its_records,
+          a_keyless_row_that_comes_and_goes_has_its_records, the_last_rows_have_their_marks_although_new_rows_follow,
           a_table_that_starts_over_has_a_lasting_warning, an_xa_commit_during_the_snapshot_is_repaired_on_mariadb]

@@ -17,6 +17,7 @@ NUMBERS = 90_000
 TABLES = {"numbers": ("int PRIMARY KEY", "{n}"),
           "texts": ('text COLLATE "und-x-icu" PRIMARY KEY', "chr(65 + {n} % 2 * 32 + {n} % 13) || {n}"),
           "keyless": ("int", "{n} / 2")}
+FIRST_TABLE = "CREATE TABLE first (id int PRIMARY KEY); INSERT INTO first SELECT generate_series(1, 40000)"
 
 
 def create_tables(it):
@@ -193,6 +194,30 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     it.expect_warnings("weak_delivery", set())
 
 
+def interrupt(it: Capture, keys: dict | None = None) -> None:
+    """Kills the worker in the table of `FIRST_TABLE`."""
+    it.start(SMALL_COMMITS | (keys or {}))
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+    assert len(it.events("first")) < 40000, "the kill has missed the first table"
+
+
+def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None:
+    """The new rows of `orders` fill more than one query, and `outbox` has no others."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2);
+               CREATE TABLE outbox (id int PRIMARY KEY)""")
+    interrupt(it, {"snapshot.slice.ms": 0})
+    it.sql("""INSERT INTO first VALUES (40001); INSERT INTO outbox SELECT generate_series(1, 20);
+              INSERT INTO orders SELECT 0 UNION SELECT generate_series(3, 51000)""")
+    it.worker.start()
+
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    marks = [(event["after"]["id"], event["source"]["snapshot"]) for table in ("first", "orders", "outbox")
+             for event in it.events(table) if event["op"] == "r" and event["source"]["snapshot"] != "true"]
+    assert marks == [(1, "first"), (40000, "last_in_data_collection"), (1, "first_in_data_collection"),
+                     (2, "last")], marks
+
+
 def a_key_that_is_used_again_does_not_mix_up_large_values(it: Capture) -> None:
     """The lookup for a row's first new key found that key's next owner, whose value then moved on with the row."""
     it.sql("""CREATE TABLE notes (id int PRIMARY KEY, body text); ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
@@ -281,4 +306,5 @@ CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_whi
           rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once, changes_of_text_keys_share_their_queries,
           a_cursor_that_no_longer_fits_its_key_starts_the_table_again,
+          the_last_rows_have_their_marks_although_new_rows_follow,
           a_key_that_is_used_again_does_not_mix_up_large_values]

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
-use highwater_connect_capture::Batch;
-use highwater_connect_capture::snapshot::{Edge, SliceTimer, mark};
+use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
+use highwater_connect_capture::{Batch, StreamedRows};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::checksum::Checksum;
@@ -44,6 +44,8 @@ use crate::table::Table;
 
 /// The rows of one query. A slice can end only between queries.
 const QUERY_ROWS_MAX: usize = 20_000;
+/// The factor by which the search for an unsent row grows.
+const SEARCH_GROWTH: usize = 16;
 /// Bounds the time that a slice takes to lock out DDL.
 const SLICE_TABLES_MAX: usize = 256;
 /// How often a table without a key is tried with one view, and then with two.
@@ -80,6 +82,9 @@ struct Scan {
     reread: Option<Checksum>,
     /// Whether the query reads the earlier view of a [`Recount`].
     is_counting: bool,
+    /// The last row to send. It is sent once it is known whether it is the table's last.
+    held: Option<Cells>,
+    has_moved_cursor: bool,
 }
 
 /// How a view of MySQL is made exact.
@@ -103,8 +108,7 @@ impl Slice {
     ) -> Result<Option<Self>> {
         for name in shared.history.unread().clone() {
             if !shared.settings.snapshots(&name) {
-                shared.history.mark_read(&name);
-                shared.streamed.retain(|other| other != name.to_string());
+                shared.mark_read(&name);
             }
         }
         let Some(unread) = shared.history.unread().first().cloned() else { return Ok(None) };
@@ -189,6 +193,9 @@ impl Slice {
             return Ok(false);
         }
 
+        let after = page.rows.last().and_then(|row| scan.order.bound(row));
+        scan.hold_last_row(&mut page, &shared.streamed);
+
         self.connection = page.connection.take();
         let is_table_read = page.is_last;
         if is_table_read {
@@ -200,14 +207,16 @@ impl Slice {
             shared.streamed.retain(|name| name != scan.table.qualified_name);
         }
 
-        if self.connection.is_some() && shared.streams() && Instant::now() >= deadline {
+        // A held row is read again by the next slice.
+        let can_end = self.connection.is_some() && (is_table_read || scan.has_moved_cursor);
+        if can_end && shared.streams() && Instant::now() >= deadline {
             return Ok(false);
         }
         if is_table_read {
             return Ok(!self.tables.is_empty());
         }
         if let Some(connection) = self.connection.take() {
-            scan.query = query(connection, &scan.table, &scan.order, progress)?;
+            scan.query = query(connection, &scan.table, &scan.order, after.as_ref())?;
         }
         self.scan = Some(scan);
         Ok(true)
@@ -230,10 +239,7 @@ impl Slice {
         self.tables.retain(|name| shared.history.unread().contains(name));
         let Some((name, mut connection)) = self.tables.pop_front().zip(self.connection.take()) else { return Ok(None) };
 
-        let table = match shared.history.catalog().table(&name).filter(|_| self.matches_history) {
-            Some(definition) => Table::new(&name, definition, shared)?,
-            None => current_table(&mut connection, &name, shared).await?,
-        };
+        let table = self.describe(&name, &mut connection, shared).await?;
         let order = Order::read(&mut connection, &table).await?.continuing(progress.bound());
         progress.enter(&table, &order, shared);
 
@@ -244,8 +250,20 @@ impl Slice {
             self.connection = Some(connection);
             connection = earlier;
         }
-        let query = query(connection, &table, &order, progress)?;
-        Ok(Some(Scan { table, order, query, changed, reread, is_counting }))
+        let query = query(connection, &table, &order, progress.bound())?;
+        Ok(Some(Scan { table, order, query, changed, reread, is_counting, held: None, has_moved_cursor: false }))
+    }
+
+    /// The table as the view has it. The history's definition is preferred if it agrees, for the ids of its columns.
+    async fn describe(&self, name: &TableName, connection: &mut Connection, shared: &Shared) -> Result<Table> {
+        let known = shared.history.catalog().table(name);
+        if let Some(definition) = known.filter(|_| self.matches_history) {
+            return Table::new(name, definition, shared);
+        }
+
+        let shown = definitions::show(connection, &shared.server, name).await?.definition;
+        let shown = shared.history.catalog().with_lineage(name, shown);
+        Table::new(name, known.filter(|known| known.has_same_columns(&shown)).unwrap_or(&shown), shared)
     }
 
     /// Counts a page of the earlier view. After the last one, the scan goes on in the slice's own view.
@@ -254,7 +272,7 @@ impl Slice {
 
         let mut connection = self.connection.take().expect("the slice's view is idle while the earlier one is read");
         if page.is_last {
-            let query = query(connection, &scan.table, &scan.order, progress)?;
+            let query = query(connection, &scan.table, &scan.order, progress.bound())?;
             return Ok(Scan { query, is_counting: false, ..scan });
         }
 
@@ -264,16 +282,50 @@ impl Slice {
         Ok(scan)
     }
 
-    /// Completes the tables up to the next that has a row, so that the last row of the snapshot is recognized.
+    /// Completes the tables up to the next that has a row to send, so that the last row of the snapshot is recognized.
     async fn skip_empty_tables(&mut self, shared: &mut Shared) -> Result<()> {
-        while let Some((name, connection)) = self.tables.front().zip(self.connection.as_mut()) {
-            if !connection.query(&format!("SELECT 1 FROM {} LIMIT 1", quote_table(name))).await?.is_empty() {
+        while let Some(name) = self.tables.front().cloned() {
+            if self.has_unsent_row(&name, shared).await? {
                 break;
             }
-            shared.history.mark_read(name);
+            shared.mark_read(&name);
             self.tables.pop_front();
         }
         Ok(())
+    }
+
+    /// The search needs no order, so it sorts nothing.
+    async fn has_unsent_row(&mut self, name: &TableName, shared: &Shared) -> Result<bool> {
+        let mut connection = self.connection.take().expect("a table's last page has returned the connection");
+        let source = quote_table(name);
+        if connection.query(&format!("SELECT 1 FROM {source} LIMIT 1")).await?.is_empty() {
+            self.connection = Some(connection);
+            return Ok(false);
+        }
+
+        let table = self.describe(name, &mut connection, shared).await?;
+        let unchanged = ChangedRows::default();
+        let changed = self.changed.get(name).unwrap_or(&unchanged);
+        let search = |connection, rows_max: usize| {
+            let sql = format!("SELECT {} FROM {source} LIMIT {}", table.row_type.select_list(), rows_max + 1);
+            Query::start(connection, sql, Some(rows_max))
+        };
+
+        let mut rows_max = 1;
+        let mut query = search(connection, rows_max);
+        let mut is_found = false;
+        loop {
+            let page = query.next().await.map_err(|error| error.about(name))?;
+            is_found |= page.rows.iter().any(|cells| is_unsent(cells, &table, changed, &shared.streamed));
+
+            let Some(connection) = page.connection else { continue };
+            if is_found || page.is_last {
+                self.connection = Some(connection);
+                return Ok(is_found);
+            }
+            rows_max *= SEARCH_GROWTH;
+            query = search(connection, rows_max);
+        }
     }
 
     fn send(
@@ -284,6 +336,7 @@ impl Slice {
         progress: &mut Progress,
         batch: &mut Batch,
     ) -> Result<()> {
+        scan.has_moved_cursor |= !page.rows.is_empty();
         let Scan { table, order, changed, .. } = scan;
         let mut begins = progress.next_edge();
         let ends = if shared.history.unread().is_empty() { Edge::Snapshot } else { Edge::Table };
@@ -297,9 +350,7 @@ impl Slice {
         let missing = if page.is_last { self.counts.take_missing() } else { Vec::new() };
         let viewed = page.rows.into_iter().map(|cells| table.row_type.snapshot_row(cells));
         let corrected = viewed.filter_map(|row| row.map(|row| changed.correct(table, row)).transpose());
-        let name = &table.qualified_name;
-        let has_streamed = shared.streamed.has_table(name);
-        let is_streamed = |row: &Vec<Value>| has_streamed && shared.streamed.contains(name, &table.row_id(row));
+        let is_streamed = |row: &Vec<Value>| table.is_streamed(row, &shared.streamed);
         let mut rows =
             corrected.filter(|row| !row.as_ref().is_ok_and(is_streamed)).chain(missing.into_iter().map(Ok)).peekable();
 
@@ -328,6 +379,28 @@ impl Scan {
             return !page.is_last;
         }
         self.reread.take() == Some(sent)
+    }
+
+    /// Keeps back the last row to send until another follows, so that the table's last record can be marked.
+    fn hold_last_row(&mut self, page: &mut Page, streamed: &StreamedRows) {
+        let is_unsent = |cells: &Cells| is_unsent(cells, &self.table, &self.changed, streamed);
+        let end = page.rows.iter().rposition(is_unsent).map_or(0, |last| last + 1);
+        page.rows.truncate(end);
+
+        // The cursor must not enter a table before its first record, which would lose its mark.
+        let start = page.rows.iter().position(is_unsent).unwrap_or(0);
+        page.rows.splice(..start, self.held.take());
+        if !page.is_last {
+            self.held = page.rows.pop();
+        }
+    }
+}
+
+impl Shared {
+    /// Completes a table without reading it.
+    fn mark_read(&mut self, name: &TableName) {
+        self.history.mark_read(name);
+        self.streamed.retain(|other| other != name.to_string());
     }
 }
 
@@ -362,16 +435,14 @@ fn handle_inexact_view(name: &TableName, shared: &mut Shared) -> Result<()> {
     Ok(())
 }
 
-/// The table as the view has it. The history's definition is preferred if it agrees, for the ids of its columns.
-async fn current_table(connection: &mut Connection, name: &TableName, shared: &Shared) -> Result<Table> {
-    let shown = definitions::show(connection, &shared.server, name).await?.definition;
-    let shown = shared.history.catalog().with_lineage(name, shown);
-    let known = shared.history.catalog().table(name).filter(|known| known.has_same_columns(&shown));
-    Table::new(name, known.unwrap_or(&shown), shared)
+/// Whether a row of the view gets a record or an error: it is neither deleted by now, nor sent by the stream.
+fn is_unsent(cells: &Cells, table: &Table, changed: &ChangedRows, streamed: &StreamedRows) -> bool {
+    let Ok(row) = table.row_type.snapshot_row(cells.clone()) else { return true };
+    !changed.is_deleted(table, &row) && !table.is_streamed(&row, streamed)
 }
 
-/// Starts the query for the rows after the cursor. Without an index in their order, a single one reads them all.
-fn query(connection: Connection, table: &Table, order: &Order, progress: &Progress) -> Result<Query> {
+/// Starts the query for the rows after a bound. Without an index in their order, a single one reads them all.
+fn query(connection: Connection, table: &Table, order: &Order, after: Option<&Bound>) -> Result<Query> {
     let rows_max = (order.access == Access::Range).then_some(QUERY_ROWS_MAX);
-    Ok(Query::start(connection, order.select(table, progress.bound(), None, rows_max)?, rows_max))
+    Ok(Query::start(connection, order.select(table, after, None, rows_max)?, rows_max))
 }

@@ -8,6 +8,7 @@ mod chunks;
 mod comparisons;
 mod order;
 mod progress;
+mod reader;
 mod sorting;
 mod view;
 
@@ -15,11 +16,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_connect_api::model::Value;
-use highwater_connect_api::{Data, Error, ErrorKind, Result};
+use highwater_connect_api::{Error, ErrorKind, Result};
 use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
-use highwater_connect_capture::{Batch, now_ns};
-use highwater_connect_net::postgres::quote;
+use highwater_connect_capture::{Batch, StreamedRows, now_ns};
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::chunks::Chunks;
@@ -28,14 +27,14 @@ pub use self::order::Order;
 use self::order::Range;
 pub use self::progress::Progress;
 use self::progress::{Ceiling, Cursor};
+use self::reader::Reader;
 pub use self::sorting::Sorting;
 pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
 use crate::envelope::Provenance;
-use crate::pgoutput::{Fields, Lsn, Relation};
+use crate::pgoutput::Lsn;
 use crate::shape::Shape;
-use crate::table::{Description, Table};
 use crate::task::Shared;
 
 /// The rows of one query by an index. A slice can end only between queries.
@@ -65,19 +64,20 @@ pub struct Slice {
 
 /// A table that is being read.
 struct Scan {
-    listed: Listed,
+    reader: Reader,
     rank: u64,
-    table: Table,
-    order: Order,
-    /// The publication's row filter.
-    condition: Option<String>,
+    /// The place after which the next query begins.
+    after: Option<Bound>,
     /// The rows after this key are newer than the snapshot, and come from the stream.
     ceiling: Option<Bound>,
-    /// The last row received. It is sent once it is known whether it is the last, or equal to the next.
+    /// The last row to send. It is sent once it is known whether it is the table's last, or equal to the next.
     held: Option<Bytes>,
-    /// The rows received for the current query.
-    rows: usize,
+    /// The last row received, if that is left to the stream.
+    skipped: Option<Bytes>,
+    /// The rows received for the current query, once that is submitted.
+    rows: Option<usize>,
     is_first: bool,
+    has_moved_cursor: bool,
 }
 
 /// Why a [`Slice`] has stopped reading.
@@ -143,10 +143,8 @@ impl Slice {
 
         let large: Vec<_> = self.tables.iter().filter(|table| progress.is_large(table.oid)).cloned().collect();
         for listed in large.iter().take(CEILINGS_MAX) {
-            let (_, relation, _) = self.published(listed, shared).await?;
-            let description = Description::read(&mut self.connection, &shared.settings, &relation).await?;
-            let table = Table::new(&relation, description, shared);
-            let order = Order::of(&table);
+            let shape = self.shape(listed, shared).await?;
+            let Reader { table, order, .. } = Reader::new(listed, &shape, &mut self.connection, shared).await?;
             if table.is_keyed
                 && !order.is_hashed
                 && let Some(key) = order.last(listed, &mut self.connection).await?
@@ -160,118 +158,74 @@ impl Slice {
     /// Adds rows to the batch, and notes them in `progress`.
     pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<Stop> {
         let deadline = self.timer.deadline(&shared.settings.config);
-        loop {
-            let Some(mut scan) = self.scan.take() else {
-                let Some(listed) = self.tables.pop_front() else {
-                    progress.advance(&self.view, Cursor::END);
-                    return Ok(Stop::Slice);
-                };
-                self.scan = Some(self.start(listed, shared, progress, batch).await?);
-                continue;
-            };
+        if self.scan.is_none() {
+            self.scan = self.next_scan(shared, progress, batch).await?;
+        }
 
+        while let Some(mut scan) = self.scan.take() {
             if !self.receive(&mut scan, shared, progress, batch).await? {
                 self.scan = Some(scan);
                 return Ok(Stop::Batch);
             }
 
-            // Without a stream the view has no position, and one slice reads everything.
-            let is_over = self.view.lsn != Lsn(0) && Instant::now() >= deadline;
-            // A query in hash order has no LIMIT, so it returns the whole rest of the table.
-            let is_table_read = scan.order.is_hashed || scan.rows < CHUNK_ROWS;
+            let is_table_read = scan.end_query()?;
+            let has_moved_cursor = is_table_read || scan.has_moved_cursor;
             if is_table_read {
                 self.finish(scan, shared, progress, batch).await?;
-            } else if !is_over {
-                let bound = scan.held.as_ref().map(|row| scan.order.bound_of_row(row)).transpose()?;
-                self.connection.submit(&scan.query(bound.as_ref())).await?;
-                self.scan = Some(Scan { rows: 0, ..scan });
+            } else {
+                self.scan = Some(scan);
             }
+
+            // Without a stream the view has no position, and one slice reads everything.
+            let is_over = self.view.lsn != Lsn(0) && Instant::now() >= deadline;
             // A held row is read again by the next slice.
-            if is_over {
+            if is_over && has_moved_cursor && self.scan.is_some() {
                 return Ok(Stop::Slice);
             }
         }
+
+        progress.advance(&self.view, Cursor::END);
+        Ok(Stop::Slice)
     }
 
-    /// Returns the published part of a table, with its row filter. If the table is read from its first row, its
-    /// copies lose their outdated rows.
-    async fn load(
+    /// Prepares the next table that is begun or has a row to send.
+    async fn next_scan(
+        &mut self,
+        shared: &mut Shared,
+        progress: &mut Progress,
+        batch: &mut Batch,
+    ) -> Result<Option<Scan>> {
+        while let Some(listed) = self.tables.pop_front() {
+            let scan = self.prepare(&listed, shared, progress, batch).await?;
+            let Scan { reader, after, ceiling, .. } = &scan;
+            if after.is_some()
+                || reader.has_unsent_row(ceiling.as_ref(), &mut self.connection, &shared.streamed).await?
+            {
+                return Ok(Some(scan));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Determines the range of a table, which begins after the cursor if that is in the table.
+    async fn prepare(
         &mut self,
         listed: &Listed,
-        is_resumed: bool,
-        shared: &mut Shared,
-        progress: &Progress,
-        batch: &mut Batch,
-    ) -> Result<(Table, Option<String>)> {
-        let (shape, relation, row_filter) = self.published(listed, shared).await?;
-        let description = Description::read(&mut self.connection, &shared.settings, &relation).await?;
-
-        let mut is_outdated = false;
-        if shared.streams() {
-            shared.history.observe(shape, self.view.lsn, None, &shared.settings.common.columns);
-            is_outdated = !is_resumed && shared.history.begin_snapshot(listed.oid, self.view.lsn);
-        }
-        let table = Table::new(&relation, description, shared);
-        if is_outdated {
-            shared.streamed.invalidate(&table.id, &table.name());
-        }
-        if is_outdated && progress.is_repeat {
-            self.remove_outdated_rows(&table, shared, batch);
-        }
-
-        // The topic may have rows from the stream which the migration has removed, or which lie above the ceiling.
-        let follows_changes = progress.start.as_ref().is_some_and(|start| *start != self.view);
-        if is_outdated && follows_changes && table.is_keyed {
-            shared.history.note_gap(listed.oid, "it was migrated during the first snapshot", false);
-        }
-        Ok((table, row_filter))
-    }
-
-    /// A table's shape, its published columns, and its row filter.
-    async fn published(&mut self, listed: &Listed, shared: &Shared) -> Result<(Shape, Relation, Option<String>)> {
-        let shape = Shape::read(&mut self.connection, &shared.settings, [listed.oid]).await?.pop();
-        let shape = shape.ok_or_else(|| malformed("a locked table does not exist"))?;
-        let restriction = shared.publications.restriction(&mut self.connection, &listed.schema, &listed.name).await?;
-        let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
-        Ok((shape, relation, restriction.rows))
-    }
-
-    /// Sends a truncation if that reaches the copies, and otherwise has a table with a key repaired.
-    fn remove_outdated_rows(&self, table: &Table, shared: &mut Shared, batch: &mut Batch) {
-        let common = &shared.settings.common;
-        if common.skips("t") || common.diverts_truncations() {
-            if table.is_keyed {
-                shared.history.note_extra_rows(table.relation.oid, "it is read again without a truncation");
-            }
-            return;
-        }
-
-        let provenance = self.provenance("true");
-        let rows = [Value::Null, Value::Null];
-        let mut truncation = shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null);
-        truncation.headers.extend(shared.incremental.note_truncation(&table.name(), batch.records.len()));
-        batch.records.push(truncation);
-    }
-
-    /// Submits the first query for a table, which continues after the cursor if that is in the table.
-    async fn start(
-        &mut self,
-        listed: Listed,
         shared: &mut Shared,
         progress: &mut Progress,
         batch: &mut Batch,
     ) -> Result<Scan> {
         let rank = progress.rank(listed.oid);
-        let mut bound = progress.cursor().filter(|cursor| cursor.table == rank).and_then(|cursor| cursor.key.clone());
-        let (table, condition) = self.load(&listed, bound.is_some(), shared, progress, batch).await?;
+        let mut after = progress.cursor().filter(|cursor| cursor.table == rank).and_then(|cursor| cursor.key.clone());
+        let mut reader = self.load(listed, after.is_some(), shared, progress, batch).await?;
 
-        let mut order = Order::of(&table);
-        if let Some(old) = &bound {
-            match Order::of_bound(&table, old).filter(|earlier| earlier.is_hashed || earlier.names() == order.names()) {
-                Some(same) if same.accepts(old, &mut shared.connection).await? => order = same,
+        let Reader { table, order, .. } = &mut reader;
+        if let Some(old) = &after {
+            match Order::of_bound(table, old).filter(|earlier| earlier.is_hashed || earlier.names() == order.names()) {
+                Some(same) if same.accepts(old, &mut shared.connection).await? => *order = same,
                 // The key has changed since the last slice, so the table is read again.
                 _ => {
-                    bound = None;
+                    after = None;
                     progress.is_repeat = true;
                     shared.streamed.retain(|id| id != table.id);
                     shared.streamed.warn_of_repeats(&table.name(), "a change of its key makes it send all rows again");
@@ -285,17 +239,78 @@ impl Slice {
             Some(Ceiling { key, .. }) if order.accepts(key, &mut shared.connection).await? => Some(key.clone()),
             _ => None,
         };
-        if ceiling.is_none() && bound.is_none() && progress.ceilings.contains_key(&listed.oid) {
+        if ceiling.is_none() && after.is_none() && progress.ceilings.contains_key(&listed.oid) {
             shared.streamed.warn_of_repeats(&table.name(), "a table's key has changed meanwhile");
         }
 
-        let is_first = bound.is_none();
-        let scan = Scan { listed, rank, table, order, condition, ceiling, held: None, rows: 0, is_first };
-        self.connection.submit(&scan.query(bound.as_ref())).await?;
-        Ok(scan)
+        let is_first = after.is_none();
+        Ok(Scan {
+            reader,
+            rank,
+            after,
+            ceiling,
+            held: None,
+            skipped: None,
+            rows: None,
+            is_first,
+            has_moved_cursor: false,
+        })
     }
 
-    /// Adds the rows of the current query to the batch. Returns whether the query has ended.
+    /// Notes a table in the history. If it is read from its first row, its copies lose their outdated rows.
+    async fn load(
+        &mut self,
+        listed: &Listed,
+        is_resumed: bool,
+        shared: &mut Shared,
+        progress: &Progress,
+        batch: &mut Batch,
+    ) -> Result<Reader> {
+        let shape = self.shape(listed, shared).await?;
+        let mut is_outdated = false;
+        if shared.streams() {
+            shared.history.observe(shape.clone(), self.view.lsn, None, &shared.settings.common.columns);
+            is_outdated = !is_resumed && shared.history.begin_snapshot(listed.oid, self.view.lsn);
+        }
+
+        let reader = Reader::new(listed, &shape, &mut self.connection, shared).await?;
+        if is_outdated {
+            shared.streamed.invalidate(&reader.table.id, &reader.table.name());
+        }
+        if is_outdated && progress.is_repeat {
+            self.remove_outdated_rows(&reader, shared, batch);
+        }
+
+        // The topic may have rows from the stream which the migration has removed, or which lie above the ceiling.
+        let follows_changes = progress.start.as_ref().is_some_and(|start| *start != self.view);
+        if is_outdated && follows_changes && reader.table.is_keyed {
+            shared.history.note_gap(listed.oid, "it was migrated during the first snapshot", false);
+        }
+        Ok(reader)
+    }
+
+    async fn shape(&mut self, listed: &Listed, shared: &Shared) -> Result<Shape> {
+        let shape = Shape::read(&mut self.connection, &shared.settings, [listed.oid]).await?.pop();
+        shape.ok_or_else(|| malformed("a locked table does not exist"))
+    }
+
+    /// Sends a truncation if that reaches the copies, and otherwise has a table with a key repaired.
+    fn remove_outdated_rows(&self, reader: &Reader, shared: &mut Shared, batch: &mut Batch) {
+        let table = &reader.table;
+        let common = &shared.settings.common;
+        if common.skips("t") || common.diverts_truncations() {
+            if table.is_keyed {
+                shared.history.note_extra_rows(table.relation.oid, "it is read again without a truncation");
+            }
+            return;
+        }
+
+        let mut truncation = reader.truncation(&self.provenance("true"), shared);
+        truncation.headers.extend(shared.incremental.note_truncation(&table.name(), batch.records.len()));
+        batch.records.push(truncation);
+    }
+
+    /// Adds the rows of the current query to the batch, or of the next if there is none. Returns whether it has ended.
     async fn receive(
         &mut self,
         scan: &mut Scan,
@@ -303,15 +318,20 @@ impl Slice {
         progress: &mut Progress,
         batch: &mut Batch,
     ) -> Result<bool> {
+        if scan.rows.is_none() {
+            self.connection.submit(&scan.begin_query()).await?;
+        }
+
         let mut sent = None;
         let has_ended = loop {
             match self.connection.input.buffered()? {
                 Some((b'D', row)) => {
-                    scan.rows += 1;
-                    let Some(previous) = scan.held.replace(row.clone()) else { continue };
+                    let Some(previous) = scan.exchange(&row, &shared.streamed)? else { continue };
                     self.send(scan, &previous, None, shared, batch)?;
+
                     // The cursor cannot stand between equal rows.
-                    if !scan.order.is_hashed || scan.order.bound_of_row(&previous)? != scan.order.bound_of_row(&row)? {
+                    let order = &scan.reader.order;
+                    if !order.is_hashed || order.bound_of_row(&previous)? != order.bound_of_row(&row)? {
                         sent = Some(previous);
                         if batch.is_full() {
                             break false;
@@ -326,7 +346,7 @@ impl Slice {
                     Ok(filled) => {
                         filled?;
                     }
-                    Err(_) if batch.records.is_empty() || !scan.order.is_hashed => break false,
+                    Err(_) if batch.records.is_empty() || !scan.reader.order.is_hashed => break false,
                     // To end the batch here could separate equal rows.
                     Err(_) => {
                         self.connection.input.fill().await?;
@@ -336,7 +356,8 @@ impl Slice {
         };
 
         if let Some(row) = sent {
-            progress.advance(&self.view, Cursor { table: scan.rank, key: Some(scan.order.bound_of_row(&row)?) });
+            progress.advance(&self.view, Cursor { table: scan.rank, key: Some(scan.reader.order.bound_of_row(&row)?) });
+            scan.has_moved_cursor = true;
         }
         Ok(has_ended)
     }
@@ -349,35 +370,14 @@ impl Slice {
         progress: &mut Progress,
         batch: &mut Batch,
     ) -> Result<()> {
-        let Some(row) = scan.held.take() else {
-            progress.advance(&self.view, Cursor { table: scan.rank, key: None });
-            return Ok(());
-        };
-
-        // The row is the last of the snapshot if only empty tables follow.
-        self.skip_empty_tables(shared, progress, batch).await?;
-
-        let is_last = self.tables.is_empty();
-        let ends = if is_last { Edge::Snapshot } else { Edge::Table };
-        self.send(&mut scan, &row, Some(ends), shared, batch)?;
-        shared.streamed.retain(|id| id != scan.table.id);
-        progress.advance(&self.view, if is_last { Cursor::END } else { Cursor { table: scan.rank, key: None } });
-        Ok(())
-    }
-
-    /// Completes the unread tables up to the first that has a published row.
-    async fn skip_empty_tables(&mut self, shared: &mut Shared, progress: &Progress, batch: &mut Batch) -> Result<()> {
-        while let Some(next) = self.tables.front().cloned() {
-            let restriction = shared.publications.restriction(&mut self.connection, &next.schema, &next.name).await?;
-            let condition = restriction.rows.as_deref().unwrap_or("true");
-            let sql = format!("SELECT FROM {} WHERE {condition} LIMIT 1", next.sql());
-            if !self.connection.query_patiently(&sql).await?.is_empty() {
-                break;
-            }
-
-            self.load(&next, false, shared, progress, batch).await?;
-            self.tables.pop_front();
+        self.scan = self.next_scan(shared, progress, batch).await?;
+        if let Some(row) = scan.held.take() {
+            let ends = if self.scan.is_none() { Edge::Snapshot } else { Edge::Table };
+            self.send(&mut scan, &row, Some(ends), shared, batch)?;
         }
+
+        progress.advance(&self.view, Cursor { table: scan.rank, key: None });
+        shared.streamed.retain(|id| id.parse().is_ok_and(|oid| progress.rank(oid) > scan.rank));
         Ok(())
     }
 
@@ -389,26 +389,15 @@ impl Slice {
         shared: &Shared,
         batch: &mut Batch,
     ) -> Result<()> {
-        let cells = Fields(row).data_row()?;
-        let cells = cells.get(scan.order.width()..).unwrap_or_default();
-        scan.table.check_width(cells)?;
         batch.bytes += row.len();
-        if scan.table.is_streamed(cells, &shared.streamed) {
-            return Ok(());
+        let begins = scan.is_first.then_some(if self.is_first { Edge::Snapshot } else { Edge::Table });
+        match scan.reader.record(row, &self.provenance(mark(begins, ends)), shared) {
+            Ok(record) => batch.records.push(record),
+            Err(error) => return batch.reject(error),
         }
 
-        let (key, after) = match scan.table.new_row(cells) {
-            Ok(row) => row,
-            Err(error) => return batch.reject(error),
-        };
-        let begins = scan.is_first.then_some(if self.is_first { Edge::Snapshot } else { Edge::Table });
         scan.is_first = false;
         self.is_first = false;
-
-        let at = self.provenance(mark(begins, ends));
-        let mut record = shared.envelopes.change(&scan.table, "r", key, [Value::Null, after], &at, Value::Null);
-        record.headers.extend(scan.table.row_headers(cells));
-        batch.records.push(record);
         Ok(())
     }
 
@@ -426,29 +415,40 @@ impl Slice {
 }
 
 impl Scan {
-    /// The query for the rows after a bound. Each has its place, then its columns.
-    fn query(&self, after: Option<&Bound>) -> String {
+    /// Returns the query for the next rows.
+    fn begin_query(&mut self) -> String {
+        self.rows = Some(0);
         let range = Range {
-            after,
+            after: self.after.as_ref(),
             last: self.ceiling.as_ref(),
-            filters: self.condition.iter().collect(),
+            filters: Vec::new(),
             rows_max: CHUNK_ROWS,
         };
-        self.order.query(&self.listed, &selected_columns(&self.table), &range)
+        self.reader.query(range)
     }
-}
 
-/// A table's columns in a query, each after a comma, with NULL for those in no record.
-fn selected_columns(table: &Table) -> String {
-    let mut columns = String::new();
-    for (index, column) in table.relation.columns.iter().enumerate() {
-        if table.uses(index) {
-            columns += &format!(", {}", quote(&column.name));
-        } else {
-            columns += ", NULL";
+    /// Takes a row of the query. If that is to be sent, it takes the place of the held row, which is returned.
+    fn exchange(&mut self, row: &Bytes, streamed: &StreamedRows) -> Result<Option<Bytes>> {
+        self.rows = self.rows.map(|rows| rows + 1);
+        if self.reader.is_streamed(row, streamed)? {
+            self.skipped = Some(row.clone());
+            return Ok(None);
         }
+
+        self.skipped = None;
+        Ok(self.held.replace(row.clone()))
     }
-    columns
+
+    /// Returns whether the query has reached the end of the table.
+    fn end_query(&mut self) -> Result<bool> {
+        let order = &self.reader.order;
+        if let Some(row) = self.skipped.as_ref().or(self.held.as_ref()) {
+            self.after = Some(order.bound_of_row(row)?);
+        }
+
+        // A query in hash order has no LIMIT, so it returns the whole rest of the table.
+        Ok(self.rows.take() < Some(CHUNK_ROWS) || order.is_hashed)
+    }
 }
 
 /// The qualified names of all tables that a first snapshot reads.

@@ -89,6 +89,11 @@ impl Overlay {
 }
 
 impl ChangedRows {
+    /// Whether a row of the view is deleted at the slice's position.
+    pub fn is_deleted(&self, table: &Table, row: &[Value]) -> bool {
+        self.0.get(&table.row_id(row)).is_some_and(Option::is_none)
+    }
+
     /// A row of the view as it is at the slice's position; `None` if it is deleted there.
     pub fn correct(&mut self, table: &Table, row: Vec<Value>) -> Option<Vec<Value>> {
         if self.0.is_empty() {

@@ -9,21 +9,19 @@
 
 use std::time::Duration;
 
-use highwater_connect_api::model::Value;
-use highwater_connect_api::{Data, Error, ErrorKind, Record, Result, WarningKind};
+use highwater_connect_api::{Error, ErrorKind, Result, WarningKind};
 use highwater_connect_capture::incremental::condition;
 use highwater_connect_capture::incremental::{Chunk, Replacement, Request};
 use highwater_connect_capture::now_ns;
-use highwater_connect_capture::snapshot::Bound;
+use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Order, Range, View, flushed_position, quote, selected_columns};
+use super::{Order, Range, Reader, View, flushed_position};
 use crate::catalog::{self, Listed, Scope};
-use crate::connection::{Connection, malformed};
+use crate::connection::Connection;
 use crate::envelope::Provenance;
-use crate::pgoutput::{Fields, Lsn};
+use crate::pgoutput::Lsn;
 use crate::shape::Shape;
-use crate::table::{Description, Table};
 use crate::task::Shared;
 
 /// The longest time for which a chunk holds up the stream.
@@ -60,10 +58,7 @@ struct Stall {
 struct Scan {
     view: View,
     time_us: i64,
-    table: Table,
-    order: Order,
-    /// The publication's row filter.
-    row_filter: Option<String>,
+    reader: Reader,
     /// Whether the connector or the publication leaves a column out.
     hides_columns: bool,
 }
@@ -121,9 +116,7 @@ impl Chunks {
         })??;
 
         if request.replacement == Some(Replacement::Due) {
-            let rows = [Value::Null, Value::Null];
-            let truncation =
-                shared.envelopes.change(&scan.table, "t", Data::NULL, rows, &scan.provenance(), Value::Null);
+            let truncation = scan.reader.truncation(&scan.provenance(), shared);
             chunk.truncations = shared.incremental.truncations(truncation).await?;
         }
         if chunk.order != request.order && request.condition.is_none() {
@@ -187,10 +180,8 @@ impl Target {
             return Err(Error::unavailable("the stream has not yet reached the table's last migration"));
         };
 
-        let restriction = shared.publications.restriction(connection, &listed.schema, &listed.name).await?;
-        let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
-        let table = Table::new(&relation, Description::read(connection, &shared.settings, &relation).await?, shared);
-        let order = Order::of_key(&table).ok_or_else(|| {
+        let mut reader = Reader::new(listed, &shape, connection, shared).await?;
+        reader.order = Order::of_key(&reader.table).ok_or_else(|| {
             Error::config("the table has no key that the connector can read")
                 .with_remedy("Give it a primary key that is not deferrable, and grant SELECT on it.")
         })?;
@@ -199,9 +190,9 @@ impl Target {
         let entry = shared.history.entry(shape.oid);
         let filter = &shared.settings.common.columns;
         let hides_columns = entry.is_some_and(|entry| !entry.excluded_columns(&shape, filter).is_empty())
-            || restriction.columns.is_some()
-            || (0..relation.columns.len()).any(|index| !table.uses(index));
-        Ok(Scan { hides_columns, view, time_us: now_ns() / 1000, table, order, row_filter: restriction.rows })
+            || reader.has_column_list
+            || (0..reader.table.relation.columns.len()).any(|index| !reader.table.uses(index));
+        Ok(Scan { hides_columns, view, time_us: now_ns() / 1000, reader })
     }
 
     /// Reads the next rows, and ends the transaction. After a change of the key it starts at the first row again.
@@ -211,20 +202,23 @@ impl Target {
             self.connection.query(&probe).await.map_err(|error| error.with_remedy(condition::PROBE_REMEDY))?;
         }
 
+        let at = scan.provenance();
+        let reader = &mut scan.reader;
         if let Some(signature) = request.order.strip_prefix(&format!("{}: ", self.listed.oid)) {
-            scan.order.resume(signature);
+            reader.order.resume(signature);
         }
 
         let mut chunk = Chunk::default();
-        chunk.order = format!("{}: {}", self.listed.oid, scan.order.signature());
+        chunk.order = format!("{}: {}", self.listed.oid, reader.order.signature());
         let after = request.after.as_ref().filter(|_| request.order == chunk.order);
         chunk.last = if after.is_some() {
             request.last.clone()
         } else {
-            scan.order.last(&self.listed, &mut self.connection).await?
+            reader.order.last(&self.listed, &mut self.connection).await?
         };
 
-        let query = scan.query(&self.listed, request, after, chunk.last.as_ref());
+        let filters = request.condition.iter().collect();
+        let query = reader.query(Range { after, last: chunk.last.as_ref(), filters, rows_max: request.rows_max });
         // The server's timeout ends a query that the connector has given up.
         let timeout_ms = 2 * CHUNK_TIMEOUT.as_millis();
         self.connection.submit(&format!("SET LOCAL statement_timeout = {timeout_ms}; {query}; COMMIT")).await?;
@@ -234,7 +228,7 @@ impl Target {
         loop {
             match self.connection.input.next().await? {
                 (b'D', row) if !chunk.is_full() => {
-                    chunk.push(String::new(), scan.record(&row, shared), row.len());
+                    chunk.push(String::new(), reader.record(&row, &at, shared), row.len());
                     rows += 1;
                     last_row = Some(row);
                 }
@@ -244,7 +238,7 @@ impl Target {
         }
 
         if let Some(row) = last_row.filter(|_| chunk.is_full() || rows >= request.rows_max) {
-            chunk.next = Some(scan.order.bound_of_row(&row)?);
+            chunk.next = Some(reader.order.bound_of_row(&row)?);
         }
         Ok(chunk)
     }
@@ -252,27 +246,9 @@ impl Target {
 
 impl Scan {
     fn published_columns(&self) -> Vec<String> {
-        let columns = self.table.relation.columns.iter().enumerate();
-        columns.filter(|(index, _)| self.table.uses(*index)).map(|(_, column)| quote(&column.name)).collect()
-    }
-
-    /// The query for a chunk. Each row has its key, and then its columns.
-    fn query(&self, listed: &Listed, request: &Request, after: Option<&Bound>, last: Option<&Bound>) -> String {
-        let filters = self.row_filter.iter().chain(&request.condition).collect();
-        let range = Range { after, last, filters, rows_max: request.rows_max };
-        self.order.query(listed, &selected_columns(&self.table), &range)
-    }
-
-    fn record(&mut self, row: &[u8], shared: &Shared) -> Result<Record> {
-        let cells = Fields(row).data_row()?;
-        let cells = cells.get(self.order.width()..).ok_or_else(|| malformed("a row is too short"))?;
-        self.table.check_width(cells)?;
-        let (key, after) = self.table.new_row(cells)?;
-
-        let at = self.provenance();
-        let mut record = shared.envelopes.change(&self.table, "r", key, [Value::Null, after], &at, Value::Null);
-        record.headers.extend(self.table.row_headers(cells));
-        Ok(record)
+        let table = &self.reader.table;
+        let columns = table.relation.columns.iter().enumerate();
+        columns.filter(|(index, _)| table.uses(*index)).map(|(_, column)| quote(&column.name)).collect()
     }
 
     fn provenance(&self) -> Provenance<'static> {

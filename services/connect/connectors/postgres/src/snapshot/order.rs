@@ -36,6 +36,13 @@ pub struct Range<'a> {
     pub rows_max: usize,
 }
 
+impl Range<'_> {
+    /// The filters, each after an AND.
+    fn conjunction(&self) -> String {
+        self.filters.iter().map(|filter| format!(" AND ({filter})")).collect()
+    }
+}
+
 impl Order {
     /// Chooses the order of a table, which must be as the catalog has it.
     pub fn of(table: &Table) -> Self {
@@ -114,7 +121,7 @@ impl Order {
     pub fn query(&self, table: &Listed, columns: &str, range: &Range) -> String {
         let names = self.names();
         let place = self.expressions(&names);
-        let filters: String = range.filters.iter().map(|filter| format!(" AND ({filter})")).collect();
+        let filters = range.conjunction();
         let limit = if self.is_hashed { "ALL".to_owned() } else { range.rows_max.to_string() };
         let tail = format!("ORDER BY {} LIMIT {limit}", self.sort_list(Direction::Forward));
 
@@ -134,6 +141,18 @@ impl Order {
             return query;
         }
         format!("SET LOCAL enable_sort = off; {query}; SET LOCAL enable_sort TO DEFAULT")
+    }
+
+    /// Like [`Self::query`] for a range from the table's start, but for any of its rows. Their places are null.
+    pub fn unsorted_query(&self, table: &Listed, columns: &str, range: &Range) -> String {
+        let place = vec!["NULL"; self.width()].join(", ");
+        let end = range.last.map_or_else(|| "true".to_owned(), |bound| self.up_to(&self.names(), bound));
+        format!(
+            "SELECT {place}{columns} FROM {} WHERE {end}{} LIMIT {}",
+            table.sql(),
+            range.conjunction(),
+            range.rows_max
+        )
     }
 
     /// The place of a table's last row, if it has rows.
