@@ -3,6 +3,7 @@
 from capture import Capture
 from databases import MySql
 from servers import SMALL_COMMITS
+from snapshot import request_snapshot
 
 ROWS = 25_000
 
@@ -51,23 +52,43 @@ def a_keyless_row_that_comes_and_goes_has_its_records(it: Capture) -> None:
 
 
 def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> None:
-    """An outbox published such an event twice. After DDL the row has to be read again, with a warning."""
-    it.sql("CREATE TABLE outbox (id char(36) PRIMARY KEY, n int)", "CREATE TABLE widened LIKE outbox",
-           "INSERT INTO outbox VALUES (uuid(), 0)")
+    """An outbox published such an event twice, and still did after any DDL."""
+    it.sql("CREATE TABLE outbox (id char(36) PRIMARY KEY, n int)", "INSERT INTO outbox VALUES (uuid(), 0)",
+           "CREATE TABLE widened LIKE items", "CREATE TABLE swapped LIKE items", "CREATE TABLE rekeyed LIKE items",
+           "INSERT INTO rekeyed VALUES (2, 1)")
     it.fill("items", range(ROWS))
-    kill_in_table(it, "items")
-    it.sql("INSERT INTO outbox VALUES (uuid(), 1)", "INSERT INTO widened VALUES (uuid(), 1)",
-           "ALTER TABLE widened ADD extra int DEFAULT 7")
+    kill_in_table(it, "items", {"table.exclude.list": ".*_swapped_.*"})
+    it.sql("INSERT INTO outbox VALUES (uuid(), 1)",
+           "INSERT INTO widened VALUES (1, 0)", "ALTER TABLE widened ADD extra int DEFAULT 7, MODIFY id bigint",
+           "INSERT INTO swapped VALUES (1, 0)", "CREATE TABLE _swapped_gho LIKE swapped",
+           "INSERT INTO _swapped_gho SELECT * FROM swapped",
+           "RENAME TABLE swapped TO _swapped_del, _swapped_gho TO swapped",
+           "INSERT INTO rekeyed VALUES (1, 2)", "ALTER TABLE rekeyed DROP PRIMARY KEY, ADD PRIMARY KEY (n)")
     it.worker.start()
     it.wait("the stored key", lambda: "streamed_page" in str(it.worker.call("GET", f"{it.path}/offsets")))
     it.crash()
 
     it.catch_up()
     assert [(event["op"], event["after"]["n"]) for event in it.events("outbox")] == [("c", 1), ("r", 0)]
-    assert [event["after"].get("extra") for event in it.events("widened")] == [None, 7]
+    assert changes(it, "widened") == changes(it, "swapped") == [("c", 1)]
+    # The old row now has the key under which the new one was sent.
+    assert changes(it, "rekeyed") == [("c", 1), ("r", 2), ("r", 1)]
     assert "streamed_page" not in str(it.worker.call("GET", f"{it.path}/offsets"))
-    it.expect_status(f"repeats in {it.name}.widened")
-    assert ".outbox" not in it.status()
+    assert "weak_delivery" not in it.status()
+
+
+def too_many_new_rows_stop_the_snapshot_until_the_limit_is_raised(it: Capture) -> None:
+    it.sql("CREATE TABLE orders LIKE items")
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items", {"snapshot.inserts.max": 128})
+    it.fill("orders", range(200))
+    it.worker.start()
+    it.expect_status("FAILED", "Raise snapshot.inserts.max")
+
+    it.put()
+    it.catch_up()
+    assert changes(it, "orders") == [("c", id) for id in range(200)]
+    it.expect_exact_history()
 
 
 def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None:
@@ -89,12 +110,25 @@ def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None
     it.expect_exact_history("orders")
 
 
-def a_table_that_starts_over_has_a_lasting_warning(it: Capture) -> None:
+def an_outbox_is_read_again_only_with_consent(it: Capture) -> None:
+    """A new key makes the snapshot repeat rows. That harms no copy by key, so `items` just starts over."""
+    it.sql("CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype char(20), aggregateid char(9), payload text)")
     it.fill("items", range(ROWS))
-    kill_in_table(it, "items")
-    it.sql("DELETE FROM items WHERE id > 10", "ALTER TABLE items MODIFY id bigint")
+    kill_in_table(it, "items", {
+        "transforms": "box", "transforms.box.type": "io.debezium.transforms.outbox.EventRouter",
+        "transforms.box.predicate": "box", "predicates": "box", "predicates.box.pattern": ".*outbox",
+        "predicates.box.type": "org.apache.kafka.connect.transforms.predicates.TopicNameMatches"})
+    it.sql("DELETE FROM items WHERE id > 10", "ALTER TABLE items MODIFY id bigint",
+           f"INSERT INTO outbox VALUES (1, '{it.name}', 'a', 'event')",
+           "ALTER TABLE outbox DROP PRIMARY KEY, ADD PRIMARY KEY (aggregateid, id)")
     it.worker.start()
-    it.expect_lasting("starts over")
+    it.expect_status("FAILED", f"would repeat events of the outbox {it.name}.outbox")
+    assert len(it.values(f"outbox.event.{it.name}")) <= 1
+
+    request_snapshot(it, f"{it.name}.outbox")
+    it.expect_equal("items")
+    assert set(it.values(f"outbox.event.{it.name}")) == {"event"}
+    assert "weak_delivery" not in it.status()
 
 
 def interrupt_keyless_table(it: Capture, *statements: str) -> None:
@@ -147,4 +181,5 @@ CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_w
           a_keyless_table_whose_sent_rows_change_stops_the_task, a_snapshot_without_its_lock_is_repaired,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
           a_keyless_row_that_comes_and_goes_has_its_records, the_last_rows_have_their_marks_although_new_rows_follow,
-          a_table_that_starts_over_has_a_lasting_warning, an_xa_commit_during_the_snapshot_is_repaired_on_mariadb]
+          too_many_new_rows_stop_the_snapshot_until_the_limit_is_raised,
+          an_outbox_is_read_again_only_with_consent, an_xa_commit_during_the_snapshot_is_repaired_on_mariadb]

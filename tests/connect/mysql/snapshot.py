@@ -62,7 +62,7 @@ def a_partly_read_table_may_be_migrated(it):
 
     rows = {(event["after"] or event["before"])["id"]: event["after"] for event in it.events()}
     assert {id: row["n"] for id, row in rows.items() if row} == dict(it.sql("SELECT id, n FROM items"))
-    it.expect_status("starts over")
+    assert "weak_delivery" not in it.status()
 
 
 def a_stalled_snapshot_releases_its_locks(it):

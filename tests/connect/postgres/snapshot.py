@@ -3,6 +3,7 @@
 import json
 import random
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import psycopg
@@ -218,6 +219,53 @@ def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None
                      (2, "last")], marks
 
 
+def an_insert_that_is_visible_before_an_earlier_commit_is_sent_once(it: Capture) -> None:
+    """The stream waits at a commit that waits for a standby. The slice read the later rows, which had a `c` too."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE slow (id int PRIMARY KEY); CREATE TABLE outbox (id int PRIMARY KEY);
+               INSERT INTO outbox VALUES (1), (2); ALTER ROLE ALL SET synchronous_commit = local""")
+    it.sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+    it.database.kill()
+    it.database.start()
+    interrupt(it)
+
+    with ThreadPoolExecutor() as pool:
+        pool.submit(it.sql, "SET synchronous_commit = on; INSERT INTO slow VALUES (1)")
+        try:
+            wait_for("the commit", lambda: it.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
+            it.sql("""INSERT INTO outbox VALUES (3), (4); DELETE FROM outbox WHERE id = 4;
+                      UPDATE outbox SET id = 5 WHERE id = 2""")
+            it.worker.start()
+            wait_for("the rows", lambda: it.events("outbox"), 120)
+        finally:
+            it.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+    it.expect("outbox", [("r", 1), ("c", 3), ("c", 4), ("d", 4), ("d", 2), ("c", 5)])
+    it.expect("slow", [("c", 1)])
+    it.expect_warnings("weak_delivery", set())
+
+
+def new_rows_are_sent_once_whatever_their_key_and_despite_migrations(it: Capture) -> None:
+    """Only a repair repeats a row. `large` is read up to the last key that it had as an `int`."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE filled (id int PRIMARY KEY);
+               CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); ALTER TABLE deferred REPLICA IDENTITY FULL;
+               CREATE TABLE hidden (id int, secret int DEFAULT 7, PRIMARY KEY (id, secret));
+               CREATE TABLE large (id int PRIMARY KEY, note text) WITH (fillfactor = 10);
+               INSERT INTO large SELECT n, repeat('x', 500) FROM generate_series(1, 2200) n""")
+    interrupt(it, {"message.key.columns": "public.hidden:id", "column.exclude.list": "public.hidden.secret"})
+    for table in "filled", "deferred", "hidden", "large":
+        it.sql(f"INSERT INTO {table} VALUES (0), (3000)")
+    it.sql("ALTER TABLE filled ADD since float DEFAULT random(); ALTER TABLE large ALTER id TYPE bigint")
+    it.worker.start()
+
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    it.expect_repairs({"public.filled"})
+    it.expect_copy("filled")
+    for table in "filled", "deferred", "hidden", "large":
+        ids = [event["after"]["id"] for event in it.events(table) if event["source"]["snapshot"] != "incremental"]
+        assert sorted(ids) == [key for (key,) in it.sql(f"SELECT id FROM {table} ORDER BY id")], table
+    it.expect_warnings("weak_delivery", set())
+
+
 def a_key_that_is_used_again_does_not_mix_up_large_values(it: Capture) -> None:
     """The lookup for a row's first new key found that key's next owner, whose value then moved on with the row."""
     it.sql("""CREATE TABLE notes (id int PRIMARY KEY, body text); ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
@@ -307,4 +355,6 @@ CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_whi
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once, changes_of_text_keys_share_their_queries,
           a_cursor_that_no_longer_fits_its_key_starts_the_table_again,
           the_last_rows_have_their_marks_although_new_rows_follow,
+          an_insert_that_is_visible_before_an_earlier_commit_is_sent_once,
+          new_rows_are_sent_once_whatever_their_key_and_despite_migrations,
           a_key_that_is_used_again_does_not_mix_up_large_values]

@@ -36,6 +36,7 @@ use tokio::time::Instant;
 
 use self::pace::Pace;
 pub(crate) use self::policy::Policy;
+use self::policy::Usage;
 use self::repair::Failure;
 pub use self::repair::Repair;
 pub use self::replacement::Replacement;
@@ -223,6 +224,20 @@ impl<W> Incremental<W> {
     /// Whether a table has rows that are requested and not yet sent.
     pub fn is_queued(&self, table: &str) -> bool {
         self.state.queue.iter().any(|request| request.table == table)
+    }
+
+    /// Checks that the first snapshot may send a table's rows again, as a repair would. `reason` is a clause.
+    ///
+    /// # Errors
+    /// The table is an outbox, and no operator has agreed.
+    pub fn check_repeat(&self, table: &str, reason: &str) -> Result<()> {
+        if self.policy.usage(table) != Usage::Outbox || self.is_queued(table) || self.policy.excludes(table) {
+            return Ok(());
+        }
+
+        let command = command(&self.context.connector, table);
+        Err(Error::config(format_args!("the snapshot would repeat events of the outbox {table}, since {reason}"))
+            .with_remedy(format_args!("To allow that, run `{command}`, or add the table to repair.exclude.list.")))
     }
 
     /// Whether a chunk of this table is held.

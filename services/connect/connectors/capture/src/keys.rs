@@ -29,6 +29,12 @@ pub const COMMON: &[Key] = &[
         "How long the snapshot reads in one database transaction before the stream catches up.",
     )
     .default("30000"),
+    Key::new(
+        "snapshot.inserts.max",
+        KeyType::Integer(1, INT_MAX),
+        "How many new rows the first snapshot remembers, so that it does not send them again.",
+    )
+    .default("4000000"),
     Key::new("skipped.operations", KeyType::List, "Some of `c`, `u`, `d` and `t`, or `none`.").default("t"),
     Key::new("tombstones.on.delete", KeyType::Boolean, "Whether a tombstone follows a delete.").default("true"),
     Key::new("provide.transaction.metadata", KeyType::Boolean, "Whether transactions' ends and counts are sent."),

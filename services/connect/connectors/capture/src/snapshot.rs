@@ -12,6 +12,8 @@ use highwater_connect_api::Config;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::StreamedRows;
+
 /// A place in the order of a table's rows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Bound {
@@ -38,14 +40,19 @@ pub enum Edge {
 /// Limits a slice to `snapshot.slice.ms`. The time in which the stream catches up with it does not count.
 #[derive(Default)]
 pub struct SliceTimer {
-    reading_since: Option<Instant>,
+    deadline: Option<Instant>,
 }
 
 impl SliceTimer {
-    /// When the slice should end. The first call starts the timer.
-    pub fn deadline(&mut self, config: &Config) -> Instant {
-        *self.reading_since.get_or_insert_with(Instant::now)
-            + Duration::from_millis(config.integer("snapshot.slice.ms"))
+    /// Starts the timer, unless it runs.
+    pub fn start(&mut self, config: &Config) {
+        let limit = Duration::from_millis(config.integer("snapshot.slice.ms"));
+        self.deadline.get_or_insert_with(|| Instant::now() + limit);
+    }
+
+    /// Whether the stream should catch up. It waits while it might insert more rows than can be remembered.
+    pub fn is_over(&self, streamed: &StreamedRows) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now() >= deadline) && !streamed.is_crowded()
     }
 }
 

@@ -1,11 +1,18 @@
 //! The names that gh-ost, pt-online-schema-change and LHM give to their tables.
 
+use crate::schema::{Change, TableName};
+
 /// The server's limit, to which the tools truncate a name.
 const NAME_CHARACTERS_MAX: usize = 64;
 
 /// Whether gh-ost or pt-online-schema-change gives its copies such a name.
 pub fn is_ghost(table: &str) -> bool {
     table.starts_with('_') && (table.ends_with("_gho") || table.ends_with("_new"))
+}
+
+/// Whether the changes of a statement put the copy of an online migration in a table's place.
+pub fn is_migrated(name: &TableName, changes: &[Change]) -> bool {
+    changes.iter().any(|change| matches!(change, Change::Renamed { from, to } if to == name && is_ghost(&from.table)))
 }
 
 /// Whether these tools drop a table of such a name when they end.

@@ -56,7 +56,7 @@ impl Shared {
             server: Server::read(&mut connection).await?,
             incremental: Incremental::start(&context, common, offsets).await?,
             table_changes: common.config.boolean("include.schema.changes").then(|| TableChanges::new(common, &sources)),
-            streamed: StreamedRows::load(&common.prefix, offsets, context.warnings.clone()),
+            streamed: StreamedRows::load(common, offsets),
             namesakes: Namesakes::load(common, offsets, context.warnings.clone()),
             excluded_names: ExcludedNames::default(),
             sources,

@@ -6,6 +6,7 @@
 //! view, so it survives a failover.
 
 mod checksum;
+pub mod inserts;
 mod key_list;
 mod order;
 mod overlay;
@@ -21,7 +22,7 @@ use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
 use highwater_connect_capture::{Batch, StreamedRows};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{sleep, timeout_at};
 
 use self::checksum::Checksum;
 pub use self::key_list::KeyList;
@@ -167,7 +168,7 @@ impl Slice {
 
     /// Adds a page of rows to the batch, and notes them in `progress`. Returns whether the slice goes on.
     pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<bool> {
-        let deadline = self.timer.deadline(&shared.context.config);
+        self.timer.start(&shared.context.config);
         if let Some(overlay) = shared.overlay.take() {
             self.adopt(overlay);
         }
@@ -189,7 +190,7 @@ impl Slice {
         // This comes first, since the cursor's checksum must cover only rows that are sent.
         self.counts.remove_surplus(&scan.table, &mut page.rows);
         if !scan.skip_sent_rows(&mut page, progress) {
-            progress.start_over(&scan.table, shared);
+            progress.start_over(&scan.table, shared)?;
             return Ok(false);
         }
 
@@ -204,12 +205,12 @@ impl Slice {
         }
         self.send(&mut scan, page, shared, progress, batch)?;
         if is_table_read {
-            shared.streamed.retain(|name| name != scan.table.qualified_name);
+            shared.streamed.forget(&scan.table.qualified_name);
         }
 
         // A held row is read again by the next slice.
         let can_end = self.connection.is_some() && (is_table_read || scan.has_moved_cursor);
-        if can_end && shared.streams() && Instant::now() >= deadline {
+        if can_end && shared.streams() && self.timer.is_over(&shared.streamed) {
             return Ok(false);
         }
         if is_table_read {
@@ -241,7 +242,7 @@ impl Slice {
 
         let table = self.describe(&name, &mut connection, shared).await?;
         let order = Order::read(&mut connection, &table).await?.continuing(progress.bound());
-        progress.enter(&table, &order, shared);
+        progress.enter(&table, &order, shared)?;
 
         let changed = self.changed.remove(&name).unwrap_or_default();
         let reread = progress.checksum().map(|_| Checksum::default());
@@ -350,7 +351,7 @@ impl Slice {
         let missing = if page.is_last { self.counts.take_missing() } else { Vec::new() };
         let viewed = page.rows.into_iter().map(|cells| table.row_type.snapshot_row(cells));
         let corrected = viewed.filter_map(|row| row.map(|row| changed.correct(table, row)).transpose());
-        let is_streamed = |row: &Vec<Value>| table.is_streamed(row, &shared.streamed);
+        let is_streamed = |row: &Vec<Value>| inserts::is_streamed(table, row, &shared.streamed);
         let mut rows =
             corrected.filter(|row| !row.as_ref().is_ok_and(is_streamed)).chain(missing.into_iter().map(Ok)).peekable();
 
@@ -400,7 +401,7 @@ impl Shared {
     /// Completes a table without reading it.
     fn mark_read(&mut self, name: &TableName) {
         self.history.mark_read(name);
-        self.streamed.retain(|other| other != name.to_string());
+        self.streamed.forget(&name.to_string());
     }
 }
 
@@ -438,7 +439,7 @@ fn handle_inexact_view(name: &TableName, shared: &mut Shared) -> Result<()> {
 /// Whether a row of the view gets a record or an error: it is neither deleted by now, nor sent by the stream.
 fn is_unsent(cells: &Cells, table: &Table, changed: &ChangedRows, streamed: &StreamedRows) -> bool {
     let Ok(row) = table.row_type.snapshot_row(cells.clone()) else { return true };
-    !changed.is_deleted(table, &row) && !table.is_streamed(&row, streamed)
+    !changed.is_deleted(table, &row) && !inserts::is_streamed(table, &row, streamed)
 }
 
 /// Starts the query for the rows after a bound. Without an index in their order, a single one reads them all.

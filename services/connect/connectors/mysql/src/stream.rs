@@ -283,8 +283,6 @@ impl Emitter<'_> {
 
     /// Notes for the snapshot that a table has changed in a way that no row images describe.
     fn note_unknown_change(&mut self, table: &TableName) {
-        let name = table.to_string();
-        self.shared.streamed.invalidate(&name, &name);
         if let Some(overlay) = &mut self.shared.overlay {
             overlay.handle_unknown_change(table);
         }

@@ -2,7 +2,7 @@
 
 use highwater_connect_api::model::{Field, SchemaBuilder, Value};
 use highwater_connect_api::{Data, Error, Record, Result, WarningKind};
-use highwater_connect_capture::{Collection, Common, StreamedRows};
+use highwater_connect_capture::{Collection, Common};
 
 use crate::envelope::{Provenance, Sources};
 use crate::online_migration::originals;
@@ -80,11 +80,6 @@ impl Table {
     /// A text that identifies a row, whether it comes from a query or from the binlog.
     pub fn row_id(&self, row: &[Value]) -> String {
         format!("{:?}", self.primary_key.iter().map(|index| &row[*index]).collect::<Vec<_>>())
-    }
-
-    /// Whether the stream has sent a row's insert ahead of the first snapshot.
-    pub fn is_streamed(&self, row: &[Value], streamed: &StreamedRows) -> bool {
-        streamed.has_table(&self.qualified_name) && streamed.contains(&self.qualified_name, &self.row_id(row))
     }
 
     /// A change event. `rows` are the row before and the row after, and `block` is the place in a transaction, or null.

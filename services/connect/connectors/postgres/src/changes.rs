@@ -112,19 +112,8 @@ impl<'w> Writer<'w> {
 
     /// Keeps the first snapshot from sending a row whose insert the stream sends.
     async fn maybe_remember(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<()> {
-        if !self.streams_all(table) {
-            return Ok(());
-        }
-
-        if self.is_unread(table, row).await? {
-            match table.row_id(row) {
-                Some(id) => self.shared.streamed.insert(&table.id, &table.name(), &id),
-                None => self.shared.streamed.warn_of_repeats(&table.name(), "its records lack the primary key"),
-            }
-        } else if !self.follows_snapshot(table, row).await? && self.is_under_ceiling(table, row).await? {
-            // To drop the insert would lose a row that was deleted again before the view.
-            let reason = "a transaction became visible before one that had committed earlier";
-            self.shared.streamed.warn_of_repeats(&table.name(), reason);
+        if self.streams_all(table) && self.is_unread(table, row).await? != Some(false) {
+            self.shared.remember(table, row)?;
         }
         Ok(())
     }
@@ -267,7 +256,7 @@ impl<'w> Writer<'w> {
             return Ok(());
         }
 
-        self.shared.streamed.retain(|id| id != table.id);
+        self.shared.streamed.forget(&table.id);
         let header = self.shared.incremental.note_truncation(&table.name(), self.out.len());
         if !is_skipped {
             self.push(table, "t", Data::NULL, [Value::Null, Value::Null]).headers.extend(header);
@@ -283,7 +272,7 @@ impl<'w> Writer<'w> {
 
         // A consumer that does not have the row yet could not store it without its TOAST values.
         let is_whole = (0..row.len()).all(|index| row[index] != Cell::Unchanged || !table.uses(index));
-        Ok(is_whole || table.is_streamed(row, &self.shared.streamed) || !self.is_unread(table, row).await?)
+        Ok(is_whole || table.is_streamed(row, &self.shared.streamed) || self.is_unread(table, row).await? != Some(true))
     }
 
     /// Whether this transaction's changes of a table are sent on both sides of the snapshot's cursor.
@@ -294,26 +283,25 @@ impl<'w> Writer<'w> {
         })
     }
 
-    /// Whether the snapshot is certain to read a row's key later.
-    async fn is_unread(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
-        let Some(progress) = self.progress else { return Ok(false) };
+    /// Whether the snapshot reads a row's key later, unless a migration has made that uncertain.
+    async fn is_unread(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<Option<bool>> {
+        let Some(progress) = self.progress else { return Ok(Some(false)) };
         let rank = progress.rank(table.relation.oid);
         if let Some(cursor) = progress.cursor().filter(|cursor| cursor.table >= rank) {
-            let Some(bound) = cursor.key.as_ref().filter(|_| cursor.table == rank) else { return Ok(false) };
-            if self.is_within(table, row, bound).await? != Some(false) {
-                return Ok(false);
+            let Some(bound) = cursor.key.as_ref().filter(|_| cursor.table == rank) else { return Ok(Some(false)) };
+            let is_read = self.is_within(table, row, bound).await?;
+            if is_read != Some(false) {
+                return Ok(is_read.map(|is_read| !is_read));
             }
         }
 
-        self.is_under_ceiling(table, row).await
-    }
-
-    /// Whether a row is certain to be in the part of its table that the snapshot reads.
-    async fn is_under_ceiling(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
-        let ceiling = self.progress.and_then(|progress| progress.ceilings.get(&table.relation.oid));
-        let Some(ceiling) = ceiling else { return Ok(true) };
-        let is_comparable = ceiling.order == Order::of(table).signature();
-        Ok(is_comparable && self.is_within(table, row, &ceiling.key).await? == Some(true))
+        match progress.ceilings.get(&table.relation.oid) {
+            Some(ceiling) if Order::of(table).continues(&ceiling.order) => {
+                self.is_within(table, row, &ceiling.key).await
+            }
+            Some(_) => Ok(None),
+            None => Ok(Some(true)),
+        }
     }
 
     /// Whether the snapshot has passed a row's place in a view without this change.

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use highwater_connect_api::{Error, ErrorKind, Result};
 use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
 use highwater_connect_capture::{Batch, StreamedRows, now_ns};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{sleep, timeout_at};
 
 pub use self::chunks::Chunks;
 pub use self::comparisons::{Comparisons, Outcomes};
@@ -33,8 +33,9 @@ pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
 use crate::envelope::Provenance;
-use crate::pgoutput::Lsn;
+use crate::pgoutput::{Cell, Lsn};
 use crate::shape::Shape;
+use crate::table::Table;
 use crate::task::Shared;
 
 /// The rows of one query by an index. A slice can end only between queries.
@@ -48,6 +49,7 @@ const FLUSH_CHECKS_MAX: u32 = 3000;
 const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 /// How often a view is opened again because tables were locked, created or dropped meanwhile.
 const OPEN_ATTEMPTS_MAX: u32 = 100;
+const KEY_CHANGED: &str = "a key has changed";
 
 /// One database transaction of the snapshot.
 pub struct Slice {
@@ -157,7 +159,7 @@ impl Slice {
 
     /// Adds rows to the batch, and notes them in `progress`.
     pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<Stop> {
-        let deadline = self.timer.deadline(&shared.settings.config);
+        self.timer.start(&shared.settings.config);
         if self.scan.is_none() {
             self.scan = self.next_scan(shared, progress, batch).await?;
         }
@@ -177,7 +179,7 @@ impl Slice {
             }
 
             // Without a stream the view has no position, and one slice reads everything.
-            let is_over = self.view.lsn != Lsn(0) && Instant::now() >= deadline;
+            let is_over = self.view.lsn != Lsn(0) && self.timer.is_over(&shared.streamed);
             // A held row is read again by the next slice.
             if is_over && has_moved_cursor && self.scan.is_some() {
                 return Ok(Stop::Slice);
@@ -225,22 +227,22 @@ impl Slice {
                 Some(same) if same.accepts(old, &mut shared.connection).await? => *order = same,
                 // The key has changed since the last slice, so the table is read again.
                 _ => {
+                    shared.incremental.check_repeat(&table.name(), KEY_CHANGED)?;
                     after = None;
-                    progress.is_repeat = true;
-                    shared.streamed.retain(|id| id != table.id);
-                    shared.streamed.warn_of_repeats(&table.name(), "a change of its key makes it send all rows again");
+                    progress.rewind(rank);
+                    // Unless the stream sends all of the table's changes anyway, none may be dropped from here on.
+                    progress.is_repeat |= !table.is_keyed || progress.start.is_none();
                 }
             }
         }
 
-        let is_valid =
-            |ceiling: &&Ceiling| !progress.is_repeat && !order.is_hashed && ceiling.order == order.signature();
+        let is_valid = |ceiling: &&Ceiling| !progress.is_repeat && !order.is_hashed && order.continues(&ceiling.order);
         let ceiling = match progress.ceilings.get(&listed.oid).filter(is_valid) {
             Some(Ceiling { key, .. }) if order.accepts(key, &mut shared.connection).await? => Some(key.clone()),
             _ => None,
         };
         if ceiling.is_none() && after.is_none() && progress.ceilings.contains_key(&listed.oid) {
-            shared.streamed.warn_of_repeats(&table.name(), "a table's key has changed meanwhile");
+            shared.incremental.check_repeat(&table.name(), KEY_CHANGED)?;
         }
 
         let is_first = after.is_none();
@@ -274,9 +276,6 @@ impl Slice {
         }
 
         let reader = Reader::new(listed, &shape, &mut self.connection, shared).await?;
-        if is_outdated {
-            shared.streamed.invalidate(&reader.table.id, &reader.table.name());
-        }
         if is_outdated && progress.is_repeat {
             self.remove_outdated_rows(&reader, shared, batch);
         }
@@ -448,6 +447,16 @@ impl Scan {
 
         // A query in hash order has no LIMIT, so it returns the whole rest of the table.
         Ok(self.rows.take() < Some(CHUNK_ROWS) || order.is_hashed)
+    }
+}
+
+impl Shared {
+    /// Keeps the first snapshot from sending a row whose insert the stream sends.
+    pub fn remember(&mut self, table: &Table, row: &[Cell]) -> Result<()> {
+        match table.row_id(row) {
+            Some(id) => self.streamed.insert(&table.id, &table.name(), &id),
+            None => self.incremental.check_repeat(&table.name(), "the connector cannot read its primary key"),
+        }
     }
 }
 

@@ -4,6 +4,9 @@
 //! transaction that the view does not include, so that those rows are sent before it. The history stores each captured
 //! table's definition (its shape), and notes a gap when the table needs a new snapshot.
 
+mod lookahead;
+
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +15,7 @@ use highwater_connect_capture::Batch;
 use highwater_connect_capture::envelope::Counts;
 use tokio::time::{Instant, timeout_at};
 
+pub use self::lookahead::Lookahead;
 use crate::changes::{Tables, Transaction, Writer};
 use crate::offset::{Offset, Partial};
 use crate::pgoutput::{Begin, Change, Event, Lsn, Relation};
@@ -41,8 +45,8 @@ pub struct Stream {
     changes: u64,
     /// What an earlier task has delivered, until the stream has passed it.
     delivered: Option<Partial>,
-    /// A BEGIN that has to wait for the snapshot.
-    held: Option<Bytes>,
+    /// A BEGIN that has to wait for the snapshot, and the messages that were received after it.
+    held: VecDeque<Bytes>,
     /// For the messages that have arrived. It is emptied once they are handled, which bounds it.
     outcomes: Outcomes,
 }
@@ -79,7 +83,7 @@ impl Stream {
             transaction: None,
             changes: 0,
             delivered: offset.partial,
-            held: None,
+            held: VecDeque::new(),
             outcomes: Outcomes::new(),
         }
     }
@@ -110,7 +114,7 @@ impl Stream {
             batch.bytes += message.len();
             match Event::parse(&message)? {
                 Event::Begin(begin) if view.is_some_and(|view| !view.includes(&begin)) => {
-                    self.held = Some(message.clone());
+                    self.held.push_front(message.clone());
                     return Ok(Stop::View);
                 }
                 event => self.handle(event, shared, offset, batch).await?,
@@ -121,10 +125,13 @@ impl Stream {
 
     /// The next message of the stream, or `None` if none arrives in time for this batch.
     async fn next(&mut self, batch: &mut Batch) -> Result<Option<Bytes>> {
-        if let Some(message) = self.held.take() {
-            return Ok(Some(message));
+        match self.held.pop_front() {
+            Some(message) => Ok(Some(message)),
+            None => self.receive(batch).await,
         }
+    }
 
+    async fn receive(&mut self, batch: &mut Batch) -> Result<Option<Bytes>> {
         loop {
             match self.replication.input.buffered()? {
                 // The protocol's tags: `d` is CopyData, `c` is CopyDone, and `C` is CommandComplete.

@@ -195,14 +195,25 @@ impl Table {
         (definition.attribute.type_oid == self.relation.columns[index].type_oid).then_some(definition)
     }
 
-    /// A text that identifies a row in the stream and in the snapshot, if records have all columns of the unique key.
+    /// Whether a column is part of the unique key, and the user may select it.
+    pub fn identifies_rows(&self, index: usize) -> bool {
+        self.definition(index).is_some_and(|column| column.order_position.is_some() && column.is_readable)
+    }
+
+    /// A text that identifies a row in the stream and in the snapshot, if both have all columns of the unique key.
     pub fn row_id(&self, row: &[Cell]) -> Option<String> {
-        let mut parts = Vec::new();
+        let numbers = self.numbers.as_ref()?;
+        let mut indexes = Vec::new();
         for column in self.definitions.iter().filter(|column| column.order_position.is_some()) {
-            let index = self.numbers.as_ref()?.iter().position(|number| *number == column.number)?;
-            let text = row[index].text().filter(|_| self.uses(index))?;
-            parts.push(format!("{} {text}", column.number));
+            indexes.push(numbers.iter().position(|number| *number == column.number).filter(|_| column.is_readable)?);
         }
+        // A deferrable primary key gives no order.
+        if indexes.is_empty() && self.is_keyed {
+            indexes.extend(self.key.iter().map(|column| column.index));
+        }
+
+        let part = |index: usize| Some(format!("{} {}", numbers[index], row[index].text()?));
+        let parts: Vec<_> = indexes.into_iter().map(part).collect::<Option<_>>()?;
         (!parts.is_empty()).then(|| parts.join("\0"))
     }
 

@@ -27,7 +27,7 @@ use crate::publication::Publications;
 use crate::settings::{Settings, SnapshotMode};
 use crate::slot::{self, Replication, Slot};
 use crate::snapshot::{self, Chunks, Progress, Slice, View};
-use crate::stream::{self, Stream};
+use crate::stream::{self, Lookahead, Stream};
 use crate::survey::{self, Problems, Survey};
 use crate::timeline::Timeline;
 
@@ -48,6 +48,8 @@ pub struct Capture {
     slice: Option<Slice>,
     /// Whether the stream has reached the slice's view.
     is_caught_up: bool,
+    /// How many views in a row were of no use, since the stream had to wait far before their positions.
+    dropped_views: usize,
     next_status: Instant,
     heartbeats: Heartbeats,
     retained_bytes: Option<u64>,
@@ -87,7 +89,7 @@ impl Capture {
             publications: Publications::find(&mut connection, &settings).await?,
             history: History::load(&settings.common.prefix, settings.publications().into(), offsets)?,
             incremental: Incremental::start(&context, &settings.common, offsets).await?,
-            streamed: StreamedRows::load(&settings.common.prefix, offsets, context.warnings.clone()),
+            streamed: StreamedRows::load(&settings.common, offsets),
             namesakes: Namesakes::load(&settings.common, offsets, context.warnings.clone()),
             newly_published: BTreeSet::new(),
             context,
@@ -127,6 +129,7 @@ impl Capture {
             chunks: Chunks::default(),
             slice: None,
             is_caught_up: false,
+            dropped_views: 0,
             next_status: now,
             retained_bytes: None,
             survey,
@@ -176,7 +179,30 @@ impl Capture {
         {
             shared.history.end_repair(&table);
         }
+
+        self.maybe_look_ahead(batch).await?;
         Ok(stop == stream::Stop::Full)
+    }
+
+    /// Keeps a slice that the stream has reached from being read, until all new rows in its view are known.
+    async fn maybe_look_ahead(&mut self, batch: &mut Batch) -> Result<()> {
+        let Some((stream, slice)) = self.stream.as_mut().zip(self.slice.as_ref()) else { return Ok(()) };
+        let start = self.offset.snapshot.as_ref().and_then(|progress| progress.start.as_ref());
+        let Some(start) = start.filter(|start| self.is_caught_up && **start != slice.view) else { return Ok(()) };
+
+        let outcome = stream.look_ahead(&slice.view, start, &mut self.shared, batch).await?;
+        self.is_caught_up = outcome == Lookahead::Complete;
+        match outcome {
+            Lookahead::Complete => self.dropped_views = 0,
+            Lookahead::Pending => {}
+            Lookahead::TooLong if self.dropped_views >= SLICES_MAX => return Err(invisible_commit()),
+            Lookahead::TooLong => {
+                self.slice = None;
+                self.dropped_views += 1;
+                sleep(POLL_WAIT).await;
+            }
+        }
+        Ok(())
     }
 
     /// Reads the next chunk of an incremental snapshot. Any other snapshot goes first.
@@ -213,8 +239,7 @@ impl Capture {
 
         let is_stuck = self.offset.snapshot.as_ref().is_some_and(|progress| progress.open_slices() >= SLICES_MAX);
         if is_stuck && self.is_caught_up && !was_caught_up {
-            return Err(Error::unavailable("a transaction has committed, but does not become visible")
-                .with_remedy("Check the server's synchronous standbys."));
+            return Err(invisible_commit());
         }
 
         self.maybe_add_heartbeat(now, &mut batch).await?;
@@ -542,4 +567,9 @@ impl Shared {
         }
         Ok(offset)
     }
+}
+
+fn invisible_commit() -> Error {
+    Error::unavailable("a transaction has committed, but does not become visible")
+        .with_remedy("Check the server's synchronous standbys.")
 }

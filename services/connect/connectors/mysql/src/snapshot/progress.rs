@@ -1,6 +1,6 @@
 //! How far the snapshot has read in its current table. The history has the tables that are not complete.
 
-use highwater_connect_api::WarningKind;
+use highwater_connect_api::Result;
 use highwater_connect_capture::snapshot::{Bound, Edge};
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ impl Progress {
     }
 
     /// Prepares to read a table, from the cursor if that is valid in this order.
-    pub fn enter(&mut self, table: &Table, order: &Order, shared: &mut Shared) {
+    pub fn enter(&mut self, table: &Table, order: &Order, shared: &mut Shared) -> Result<()> {
         if let Some(left) = self.cursor.take_if(|cursor| cursor.table != table.name) {
             shared.history.note_record(&left.table);
         }
@@ -66,34 +66,29 @@ impl Progress {
             if !table.has_record_key() && shared.history.has_records(&table.name) {
                 note_duplicates(&table.name, shared);
             }
-            return;
+            return Ok(());
         };
 
         let can_continue = match &cursor.bound {
             Some(bound) => order.accepts(bound),
             None => cursor.checksum.is_some() && table.primary_key.is_empty(),
         };
-        if !can_continue {
-            self.start_over(table, shared);
-        }
+        if can_continue { Ok(()) } else { self.start_over(table, shared) }
     }
 
     /// Moves the cursor back to the start of its table.
-    pub fn start_over(&mut self, table: &Table, shared: &mut Shared) {
+    pub fn start_over(&mut self, table: &Table, shared: &mut Shared) -> Result<()> {
         let name = &table.name;
         let has_gained_key = self.checksum().is_some() && !table.primary_key.is_empty();
         if table.has_record_key() && !has_gained_key {
-            let message = format!(
-                "The snapshot of {name} starts over. Nothing is lost, but rows may be sent twice. Check the consumers \
-                 that do not store rows by key, and acknowledge this warning."
-            );
-            shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &table.qualified_name, message);
+            shared.incremental.check_repeat(&table.qualified_name, "it cannot continue after the last row")?;
         } else {
             note_duplicates(name, shared);
         }
 
         let checksum = table.primary_key.is_empty().then(Checksum::default);
         self.cursor = Some(Cursor { table: name.clone(), bound: None, checksum });
+        Ok(())
     }
 
     /// Moves the cursor past rows that are sent.

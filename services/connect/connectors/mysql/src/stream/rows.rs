@@ -8,7 +8,7 @@ use super::tables::{Binding, Map};
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::{Operation, Rows};
 use crate::connection::malformed;
-use crate::shared::Shared;
+use crate::snapshot::inserts;
 use crate::table::Table;
 use crate::types::RowFormat;
 
@@ -22,6 +22,7 @@ impl Emitter<'_> {
             Binding::Decoded(table, format) => (table, format),
             Binding::Unreadable(error) => {
                 self.note_unknown_change(name);
+                self.shared.streamed.forget(&name.to_string());
                 let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
                 if self.shared.history.catalog().is_outdated(name) {
                     self.skip_undefined_change(name);
@@ -49,7 +50,7 @@ impl Emitter<'_> {
 
             let is_new = self.tally.count_row(&table.qualified_name);
             match images {
-                Ok(images) => self.handle_row(table, images, is_new),
+                Ok(images) => self.handle_row(table, images, is_new)?,
                 Err(error) if is_new => self.reject(error)?,
                 Err(_) => {}
             }
@@ -58,7 +59,7 @@ impl Emitter<'_> {
         Ok(())
     }
 
-    fn handle_row(&mut self, table: &Table, images: Images, is_new: bool) {
+    fn handle_row(&mut self, table: &Table, images: Images, is_new: bool) -> Result<()> {
         if let [None, Some(row)] = &images
             && table.has_signals
             && is_new
@@ -67,7 +68,7 @@ impl Emitter<'_> {
             self.shared.incremental.handle_row(text(0), text(1), text(2));
         }
         if !table.is_captured || (!is_new && !self.shared.settings.common.has_transactions) {
-            return;
+            return Ok(());
         }
 
         let earlier_records = self.batch.records.len();
@@ -76,7 +77,7 @@ impl Emitter<'_> {
             Some(progress) => {
                 self.shared.history.note_record(&table.name);
                 if is_new && !progress.is_repeat() && self.shared.history.unread().contains(&table.name) {
-                    self.track_streamed_row(table, &images);
+                    inserts::track(table, &images, self.shared)?;
                 }
                 self.send_row(table, images, is_new);
             }
@@ -87,6 +88,7 @@ impl Emitter<'_> {
         if !is_new {
             self.batch.records.truncate(earlier_records);
         }
+        Ok(())
     }
 
     /// Sends an insert and a delete for a row that no later view has, and that would otherwise leave no record.
@@ -99,28 +101,6 @@ impl Emitter<'_> {
 
         self.send_row(table, [None, Some(before.clone())], is_new);
         self.send_row(table, [Some(before), None], is_new);
-    }
-
-    /// Keeps the first snapshot from sending a row whose insert the stream sends.
-    fn track_streamed_row(&mut self, table: &Table, [before, after]: &Images) {
-        let Shared { streamed, settings, .. } = &mut *self.shared;
-        let name = &table.qualified_name;
-        let created = after.as_ref().filter(|after| match before {
-            Some(before) => !table.has_same_key(before, after) && !settings.common.skips("u"),
-            None => !settings.common.skips("c"),
-        });
-        if table.primary_key.is_empty() {
-            return;
-        }
-
-        if let Some(old) = before.as_ref().map(|row| table.row_id(row))
-            && after.as_ref().is_none_or(|row| table.row_id(row) != old)
-        {
-            streamed.remove(name, &old);
-        }
-        if let Some(row) = created {
-            streamed.insert(name, name, &table.row_id(row));
-        }
     }
 
     fn send_row(&mut self, table: &Table, images: Images, is_new: bool) {

@@ -7,10 +7,11 @@ use crate::binlog::Statement;
 use crate::cascades::Effect;
 use crate::ddl::written_table;
 use crate::history::tables_of;
-use crate::online_migration::{is_ghost, is_migration_leftover};
+use crate::online_migration::{is_ghost, is_migrated, is_migration_leftover};
 use crate::schema::{Change, TableName};
 use crate::server::is_system_database;
 use crate::shared::{Shared, session};
+use crate::snapshot::inserts::Keys;
 use crate::table::{Table, is_column_captured};
 
 const SKIP_DDL_KEY: &str = "schema.history.internal.skip.unparseable.ddl";
@@ -24,7 +25,10 @@ impl Emitter<'_> {
             return Ok(Vec::new());
         }
 
+        let keys = Keys::of(self.shared);
         let changes = self.apply(statement)?;
+        keys.follow(&changes, self.shared)?;
+
         let sql = String::from_utf8_lossy(&statement.sql);
         let lowercase = sql.to_lowercase();
         if changes.is_empty() {
@@ -72,9 +76,6 @@ impl Emitter<'_> {
     fn handle_change(&mut self, change: &Change, all: &[Change]) -> Result<()> {
         if tables_of(change).iter().any(|name| self.shared.incremental.holds(&name.to_string())) {
             self.shared.incremental.discard();
-        }
-        if let Change::Truncated(name) | Change::Dropped(name) = change {
-            self.shared.streamed.retain(|other| other != name.to_string());
         }
         for name in tables_of(change) {
             self.note_unknown_change(name);
@@ -254,11 +255,6 @@ impl Emitter<'_> {
             None => *name == TableName::new("percona", "checksums"),
         }
     }
-}
-
-/// Whether the changes of a statement put the copy of an online migration in a table's place.
-fn is_migrated(name: &TableName, changes: &[Change]) -> bool {
-    changes.iter().any(|change| matches!(change, Change::Renamed { from, to } if to == name && is_ghost(&from.table)))
 }
 
 /// The first word of a statement in lower case, after comments and MariaDB's `SET STATEMENT ... FOR`.

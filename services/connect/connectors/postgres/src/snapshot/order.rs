@@ -90,6 +90,12 @@ impl Order {
         described.collect::<Vec<_>>().join(", ")
     }
 
+    /// Whether a bound of the order with `signature` is a place in this one. All sizes of integers sort alike.
+    pub fn continues(&self, signature: &str) -> bool {
+        let widened = |text: &str| text.replace(" smallint", " bigint").replace(" integer", " bigint");
+        widened(signature) == widened(&self.signature())
+    }
+
     fn collations(&self) -> Vec<String> {
         match &self.sortings {
             Some(sortings) => sortings.iter().map(Sorting::signature).collect(),

@@ -138,6 +138,14 @@ impl Progress {
         }
     }
 
+    /// Moves the cursor from inside the table with this rank back to its start.
+    pub fn rewind(&mut self, rank: u64) {
+        let ends = self.passed.iter_mut().chain(self.slices.iter_mut().map(|slice| &mut slice.end));
+        for end in ends.filter(|end| end.table == rank) {
+            *end = Cursor { table: rank - 1, key: None };
+        }
+    }
+
     /// Forgets the views that include no transaction after `position`.
     pub fn pass(&mut self, position: Lsn) {
         let count = self.slices.iter().take_while(|slice| slice.view.lsn <= position).count();

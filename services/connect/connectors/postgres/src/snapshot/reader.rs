@@ -106,7 +106,7 @@ impl Reader {
     fn columns(&self) -> String {
         let mut columns = String::new();
         for (index, column) in self.table.relation.columns.iter().enumerate() {
-            if self.table.uses(index) {
+            if self.table.uses(index) || self.table.identifies_rows(index) {
                 columns += &format!(", {}", quote(&column.name));
             } else {
                 columns += ", NULL";
