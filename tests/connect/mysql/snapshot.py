@@ -49,6 +49,14 @@ def tables_of_one_row_have_debeziums_marks(it):
     assert marks == ["first", "last_in_data_collection", "last"], marks
 
 
+def the_last_row_has_its_mark_although_its_slice_lacks_some_tables(it: Capture) -> None:
+    it.fill("items", [1, 2])
+    it.sql(*(f"CREATE TABLE t{number} (id int PRIMARY KEY) ENGINE = MEMORY" for number in range(256)))
+    it.start()
+    it.catch_up()
+    assert [event["source"]["snapshot"] for event in it.events()] == ["first", "last"]
+
+
 def a_partly_read_table_may_be_migrated(it):
     it.fill("items", range(30_000))
     it.put({"snapshot.slice.ms": 0, "table.exclude.list": ".*_items_.*"})
@@ -318,7 +326,7 @@ def a_condition_names_only_published_columns(it):
     it.wait("the selected row", lambda: [event["after"] for event in it.events("t")] == [{"id": 2, "grade": 2}])
 
 
-CHECKS = [tables_of_one_row_have_debeziums_marks,
+CHECKS = [tables_of_one_row_have_debeziums_marks, the_last_row_has_its_mark_although_its_slice_lacks_some_tables,
           the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,

@@ -199,11 +199,13 @@ impl Slice {
 
         self.connection = page.connection.take();
         let is_table_read = page.is_last;
+        let mut ends = None;
         if is_table_read {
             shared.history.mark_read(&scan.table.name);
             self.skip_empty_tables(shared).await?;
+            ends = Some(if self.is_at_end(shared).await { Edge::Snapshot } else { Edge::Table });
         }
-        self.send(&mut scan, page, shared, progress, batch)?;
+        self.send(&mut scan, page, ends, shared, progress, batch)?;
         if is_table_read {
             shared.streamed.forget(&scan.table.qualified_name);
         }
@@ -295,6 +297,22 @@ impl Slice {
         Ok(())
     }
 
+    /// Whether no table has a further row to send. With a key, that stays so, since the stream sends all new rows.
+    async fn is_at_end(&mut self, shared: &Shared) -> bool {
+        if !self.tables.is_empty() {
+            return false;
+        }
+
+        for name in shared.history.unread().iter().filter(|name| shared.settings.snapshots(name)) {
+            let has_key = shared.history.catalog().table(name).is_some_and(|table| !table.primary_key().is_empty());
+            // DDL is not locked out of these tables, so the search may fail. Their own slice reports a lasting error.
+            if !has_key || self.has_unsent_row(name, shared).await != Ok(false) {
+                return false;
+            }
+        }
+        true
+    }
+
     /// The search needs no order, so it sorts nothing.
     async fn has_unsent_row(&mut self, name: &TableName, shared: &Shared) -> Result<bool> {
         let mut connection = self.connection.take().expect("a table's last page has returned the connection");
@@ -333,6 +351,7 @@ impl Slice {
         &mut self,
         scan: &mut Scan,
         page: Page,
+        ends: Option<Edge>,
         shared: &Shared,
         progress: &mut Progress,
         batch: &mut Batch,
@@ -340,7 +359,6 @@ impl Slice {
         scan.has_moved_cursor |= !page.rows.is_empty();
         let Scan { table, order, changed, .. } = scan;
         let mut begins = progress.next_edge();
-        let ends = if shared.history.unread().is_empty() { Edge::Snapshot } else { Edge::Table };
         if !page.rows.is_empty() {
             progress.advance(&table.name, order, &page.rows);
         }
@@ -357,8 +375,7 @@ impl Slice {
 
         let mut at = Provenance::of_snapshot(&self.position, "true");
         while let Some(row) = rows.next() {
-            let is_last = page.is_last && rows.peek().is_none();
-            at.snapshot = Some(mark(begins.take(), is_last.then_some(ends)));
+            at.snapshot = Some(mark(begins.take(), ends.filter(|_| rows.peek().is_none())));
             match row {
                 Ok(row) => batch.records.push(table.record("r", [None, Some(row)], &at, Value::Null, &shared.sources)),
                 Err(error) => batch.reject(error)?,
