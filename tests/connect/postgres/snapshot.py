@@ -3,8 +3,9 @@
 import json
 import random
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import psycopg
 from capture import Capture
@@ -219,29 +220,49 @@ def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None
                      (2, "last")], marks
 
 
-def an_insert_that_is_visible_before_an_earlier_commit_is_sent_once(it: Capture) -> None:
-    """The stream waits at a commit that waits for a standby. The slice read the later rows, which had a `c` too."""
-    it.sql(f"""{FIRST_TABLE}; CREATE TABLE slow (id int PRIMARY KEY); CREATE TABLE outbox (id int PRIMARY KEY);
-               INSERT INTO outbox VALUES (1), (2); ALTER ROLE ALL SET synchronous_commit = local""")
+@contextmanager
+def invisible_commit(it: Capture, note_bytes: int) -> Iterator[None]:
+    """Resumes a snapshot while a commit waits for a standby, and later changes of `outbox` are visible."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE slow (id int PRIMARY KEY, note text);
+               CREATE TABLE outbox (id int PRIMARY KEY); INSERT INTO outbox VALUES (1), (2);
+               ALTER ROLE ALL SET synchronous_commit = local""")
     it.sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
     it.database.kill()
     it.database.start()
-    interrupt(it)
+    interrupt(it, {"column.exclude.list": "public.slow.note"})
 
     with ThreadPoolExecutor() as pool:
-        pool.submit(it.sql, "SET synchronous_commit = on; INSERT INTO slow VALUES (1)")
+        pool.submit(it.sql, f"SET synchronous_commit = on; INSERT INTO slow VALUES (1, repeat('x', {note_bytes}))")
         try:
             wait_for("the commit", lambda: it.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
             it.sql("""INSERT INTO outbox VALUES (3), (4); DELETE FROM outbox WHERE id = 4;
                       UPDATE outbox SET id = 5 WHERE id = 2""")
             it.worker.start()
-            wait_for("the rows", lambda: it.events("outbox"), 120)
+            yield
         finally:
             it.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
 
+
+def an_insert_that_is_visible_before_an_earlier_commit_is_sent_once(it: Capture) -> None:
+    """The stream waits at the earlier commit. The slice read the later rows, which had a `c` too."""
+    with invisible_commit(it, 1):
+        wait_for("the rows", lambda: it.events("outbox"), 120)
     it.expect("outbox", [("r", 1), ("c", 3), ("c", 4), ("d", 4), ("d", 2), ("c", 5)])
     it.expect("slow", [("c", 1)])
     it.expect_warnings("weak_delivery", set())
+
+
+def a_view_is_dropped_if_it_lacks_a_commit_that_is_too_large_to_hold(it: Capture) -> None:
+    def has_three_views() -> bool:
+        views.update(it.sql("SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"))
+        return len(views) >= 3
+
+    views = set()
+    with invisible_commit(it, 20 << 20):
+        wait_for("further views", has_three_views, interval=0.005)
+        assert not it.events("outbox")
+    it.expect("outbox", [("c", 3), ("c", 4), ("d", 4), ("d", 2), ("c", 5), ("r", 1)])
+    it.expect("slow", [("c", 1)])
 
 
 def new_rows_are_sent_once_whatever_their_key_and_despite_migrations(it: Capture) -> None:
@@ -356,5 +377,6 @@ CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_whi
           a_cursor_that_no_longer_fits_its_key_starts_the_table_again,
           the_last_rows_have_their_marks_although_new_rows_follow,
           an_insert_that_is_visible_before_an_earlier_commit_is_sent_once,
+          a_view_is_dropped_if_it_lacks_a_commit_that_is_too_large_to_hold,
           new_rows_are_sent_once_whatever_their_key_and_despite_migrations,
           a_key_that_is_used_again_does_not_mix_up_large_values]
