@@ -3,8 +3,8 @@
 //! * A row is remembered only while the stream sends all of its changes. Forgetting one repeats it, and loses nothing.
 //! * The digests of the keys are committed with the records, in pages that each have an offset of their own.
 //! * A deleted row frees its slot, so an outbox that is cleaned up needs few.
-//! * `snapshot.inserts.max` bounds the slots. From half of it on the stream waits for the snapshot, and at all of it the
-//!   task stops.
+//! * `snapshot.inserts.max` bounds the slots. From half of it on the stream waits for the snapshot, and at all of it
+//!   the task stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 

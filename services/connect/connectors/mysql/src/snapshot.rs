@@ -2,8 +2,8 @@
 //!
 //! A *slice* is one database transaction, and its *view* is its MVCC snapshot with a position. Rows are sent only
 //! while the stream stands there in the binlog. The stream sends every change of a table with a key. Of other tables
-//! it drops the changes that a later view includes, and sends a deleted row as an insert and a delete. The offset has no
-//! view, so it survives a failover.
+//! it drops the changes that a later view includes, and sends a deleted row as an insert and a delete. The offset has
+//! no view, so it survives a failover.
 
 mod checksum;
 pub mod inserts;
