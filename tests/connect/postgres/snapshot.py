@@ -3,7 +3,9 @@
 import json
 import random
 from collections import Counter
-from contextlib import closing
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 
 import psycopg
 from capture import Capture
@@ -17,6 +19,7 @@ NUMBERS = 90_000
 TABLES = {"numbers": ("int PRIMARY KEY", "{n}"),
           "texts": ('text COLLATE "und-x-icu" PRIMARY KEY', "chr(65 + {n} % 2 * 32 + {n} % 13) || {n}"),
           "keyless": ("int", "{n} / 2")}
+FIRST_TABLE = "CREATE TABLE first (id int PRIMARY KEY); INSERT INTO first SELECT generate_series(1, 40000)"
 
 
 def create_tables(it):
@@ -193,6 +196,97 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     it.expect_warnings("weak_delivery", set())
 
 
+def interrupt(it: Capture, keys: dict | None = None) -> None:
+    """Kills the worker in the table of `FIRST_TABLE`."""
+    it.start(SMALL_COMMITS | (keys or {}))
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+    assert len(it.events("first")) < 40000, "the kill has missed the first table"
+
+
+def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None:
+    """The new rows of `orders` fill more than one query, and `outbox` has no others."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2);
+               CREATE TABLE outbox (id int PRIMARY KEY)""")
+    interrupt(it, {"snapshot.slice.ms": 0})
+    it.sql("""INSERT INTO first VALUES (40001); INSERT INTO outbox SELECT generate_series(1, 20);
+              INSERT INTO orders SELECT 0 UNION SELECT generate_series(3, 51000)""")
+    it.worker.start()
+
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    marks = [(event["after"]["id"], event["source"]["snapshot"]) for table in ("first", "orders", "outbox")
+             for event in it.events(table) if event["op"] == "r" and event["source"]["snapshot"] != "true"]
+    assert marks == [(1, "first"), (40000, "last_in_data_collection"), (1, "first_in_data_collection"),
+                     (2, "last")], marks
+
+
+@contextmanager
+def invisible_commit(it: Capture, note_bytes: int) -> Iterator[None]:
+    """Resumes a snapshot while a commit waits for a standby, and later changes of `outbox` are visible."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE slow (id int PRIMARY KEY, note text);
+               CREATE TABLE outbox (id int PRIMARY KEY); INSERT INTO outbox VALUES (1), (2);
+               ALTER ROLE ALL SET synchronous_commit = local""")
+    it.sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+    it.database.kill()
+    it.database.start()
+    interrupt(it, {"column.exclude.list": "public.slow.note"})
+
+    with ThreadPoolExecutor() as pool:
+        pool.submit(it.sql, f"SET synchronous_commit = on; INSERT INTO slow VALUES (1, repeat('x', {note_bytes}))")
+        try:
+            wait_for("the commit", lambda: it.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
+            it.sql("""INSERT INTO outbox VALUES (3), (4); DELETE FROM outbox WHERE id = 4;
+                      UPDATE outbox SET id = 5 WHERE id = 2""")
+            it.worker.start()
+            yield
+        finally:
+            it.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+
+def an_insert_that_is_visible_before_an_earlier_commit_is_sent_once(it: Capture) -> None:
+    """The stream waits at the earlier commit. The slice read the later rows, which had a `c` too."""
+    with invisible_commit(it, 1):
+        wait_for("the rows", lambda: it.events("outbox"), 120)
+    it.expect("outbox", [("r", 1), ("c", 3), ("c", 4), ("d", 4), ("d", 2), ("c", 5)])
+    it.expect("slow", [("c", 1)])
+    it.expect_warnings("weak_delivery", set())
+
+
+def a_view_is_dropped_if_it_lacks_a_commit_that_is_too_large_to_hold(it: Capture) -> None:
+    def has_three_views() -> bool:
+        views.update(it.sql("SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"))
+        return len(views) >= 3
+
+    views = set()
+    with invisible_commit(it, 20 << 20):
+        wait_for("further views", has_three_views, interval=0.005)
+        assert not it.events("outbox")
+    it.expect("outbox", [("c", 3), ("c", 4), ("d", 4), ("d", 2), ("c", 5), ("r", 1)])
+    it.expect("slow", [("c", 1)])
+
+
+def new_rows_are_sent_once_whatever_their_key_and_despite_migrations(it: Capture) -> None:
+    """Only a repair repeats a row. `large` is read up to the last key that it had as an `int`."""
+    it.sql(f"""{FIRST_TABLE}; CREATE TABLE filled (id int PRIMARY KEY);
+               CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE); ALTER TABLE deferred REPLICA IDENTITY FULL;
+               CREATE TABLE hidden (id int, secret int DEFAULT 7, PRIMARY KEY (id, secret));
+               CREATE TABLE large (id int PRIMARY KEY, note text) WITH (fillfactor = 10);
+               INSERT INTO large SELECT n, repeat('x', 500) FROM generate_series(1, 2200) n""")
+    interrupt(it, {"message.key.columns": "public.hidden:id", "column.exclude.list": "public.hidden.secret"})
+    for table in "filled", "deferred", "hidden", "large":
+        it.sql(f"INSERT INTO {table} VALUES (0), (3000)")
+    it.sql("ALTER TABLE filled ADD since float DEFAULT random(); ALTER TABLE large ALTER id TYPE bigint")
+    it.worker.start()
+
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    it.expect_repairs({"public.filled"})
+    it.expect_copy("filled")
+    for table in "filled", "deferred", "hidden", "large":
+        ids = [event["after"]["id"] for event in it.events(table) if event["source"]["snapshot"] != "incremental"]
+        assert sorted(ids) == [key for (key,) in it.sql(f"SELECT id FROM {table} ORDER BY id")], table
+    it.expect_warnings("weak_delivery", set())
+
+
 def a_key_that_is_used_again_does_not_mix_up_large_values(it: Capture) -> None:
     """The lookup for a row's first new key found that key's next owner, whose value then moved on with the row."""
     it.sql("""CREATE TABLE notes (id int PRIMARY KEY, body text); ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
@@ -281,4 +375,8 @@ CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_whi
           rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once, changes_of_text_keys_share_their_queries,
           a_cursor_that_no_longer_fits_its_key_starts_the_table_again,
+          the_last_rows_have_their_marks_although_new_rows_follow,
+          an_insert_that_is_visible_before_an_earlier_commit_is_sent_once,
+          a_view_is_dropped_if_it_lacks_a_commit_that_is_too_large_to_hold,
+          new_rows_are_sent_once_whatever_their_key_and_despite_migrations,
           a_key_that_is_used_again_does_not_mix_up_large_values]
