@@ -1,7 +1,9 @@
 """Capture has every change and column, or stops at the first that it would miss until the user accepts that."""
 
 import json
+import signal
 
+import psycopg
 from capture import Capture, on_postgres18
 from harness import wait_for
 from migrations import QUICK, rows_in_topic
@@ -37,6 +39,74 @@ def an_update_without_an_identity_stops_capture(it: Capture) -> None:
     it.expect_failure("rows of public.later")
     it.sql("ALTER TABLE later ADD PRIMARY KEY (id)")
     it.expect_copy("later")
+
+
+def start_without_identity(it: Capture) -> None:
+    it.sql('CREATE TABLE t (id int); CREATE TABLE "a: é" (id int); CREATE TABLE keyed (id int PRIMARY KEY);'
+           'INSERT INTO t VALUES (1); INSERT INTO "a: é" VALUES (1); INSERT INTO keyed VALUES (1)')
+    it.start(QUICK)
+    it.expect("t", [("r", 1)])
+
+
+def expect_survey(it: Capture) -> None:
+    """Only a survey finds that a table was listed anew, so the task has passed one without stopping."""
+    earlier = len(it.notices())
+    it.sql("ALTER PUBLICATION dbz_publication DROP TABLE keyed; ALTER PUBLICATION dbz_publication ADD TABLE keyed")
+    wait_for(lambda: f"a repair: {it.worker.status('db')}", lambda: len(it.notices()) > earlier)
+
+
+def crash(it: Capture) -> None:
+    it.database.process.send_signal(signal.SIGQUIT)
+    it.database.process.wait()
+    it.database.start()
+
+
+def lost_statistics_hide_no_update(it: Capture) -> None:
+    start_without_identity(it)
+    it.stop()
+    it.sql("INSERT INTO t VALUES (2); UPDATE keyed SET id = 2")
+    it.sql(r"SELECT pg_logical_emit_message(true, 'binary', '\xff00'::bytea)")
+    it.sql("BEGIN; DELETE FROM t; ROLLBACK")
+    crash(it)
+    it.resume()
+    it.expect("t", [("r", 1), ("c", 2)])
+    expect_survey(it)
+
+    # The update is beyond the first step of the search.
+    it.stop()
+    it.sql("CREATE TABLE filler (n int PRIMARY KEY); INSERT INTO filler SELECT generate_series(1, 100000)")
+    it.sql('UPDATE "a: é" SET id = 2')
+    crash(it)
+    it.start(QUICK | {"table.exclude.list": "public.filler"})
+    it.resume()
+    it.expect_failure("rows of public.a: é were updated or deleted")
+    wait_for("the end of the search", lambda: it.sql("SELECT slot_name FROM pg_replication_slots") == [("debezium",)])
+
+
+@on_postgres18
+def the_slot_keeps_a_delete_until_the_statistics_have_it(it: Capture) -> None:
+    start_without_identity(it)
+    [(end,)] = it.sql("SELECT pg_current_wal_lsn()")
+    wait_for("confirmation",
+             lambda: it.sql("SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= %s", [end]))
+
+    # A session reports its counts only between transactions.
+    with psycopg.connect(it.database.uri, autocommit=True) as application:
+        application.execute("BEGIN; DELETE FROM t; INSERT INTO t VALUES (2); COMMIT; BEGIN")
+        it.expect("t", [("r", 1), ("c", 2)])
+        it.sql("SELECT pg_stat_reset()")
+        it.expect_failure("rows of public.t were updated or deleted")
+
+
+def a_server_that_does_not_count_hides_no_delete(it: Capture) -> None:
+    it.sql("ALTER DATABASE postgres SET track_counts = off")
+    start_without_identity(it)
+    it.sql("INSERT INTO t VALUES (2)")
+    it.expect("t", [("r", 1), ("c", 2)])
+    expect_survey(it)
+
+    it.sql("DELETE FROM t WHERE id = 1")
+    it.expect_failure("rows of public.t were updated or deleted")
 
 
 @on_postgres18
@@ -109,7 +179,9 @@ def a_key_that_loses_digits_stops_capture(it: Capture) -> None:
         it.expect(table, [("r", 1), ("c", 2)])
 
 
-CHECKS = [an_update_without_an_identity_stops_capture, an_identity_with_a_virtual_column_counts_as_none,
+CHECKS = [an_update_without_an_identity_stops_capture, lost_statistics_hide_no_update,
+          the_slot_keeps_a_delete_until_the_statistics_have_it, a_server_that_does_not_count_hides_no_delete,
+          an_identity_with_a_virtual_column_counts_as_none,
           a_row_that_would_lack_a_generated_column_stops_capture, a_generated_column_is_read_if_there_is_no_stream,
           a_column_list_may_leave_a_generated_column_out, unknown_types_are_sent_as_text,
           a_key_that_loses_digits_stops_capture]

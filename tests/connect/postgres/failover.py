@@ -2,6 +2,7 @@
 
 import json
 import signal
+import subprocess
 
 from capture import Capture, on_postgres18
 from harness import wait_for
@@ -82,6 +83,55 @@ def a_failover_to_a_lagging_standby_is_repaired(it: Capture) -> None:
 
 def a_failover_without_the_slot_is_repaired(it: Capture) -> None:
     fail_over_with_loss(it, start_with_standby(it))
+
+
+def a_server_that_is_set_back_is_repaired(it: Capture) -> None:
+    """It keeps its timeline, and writes past the offset before the connector returns."""
+    def restart(command: str) -> None:
+        shut_down(it.database)
+        subprocess.run(command, shell=True, cwd=it.database.dir, check=True)
+        it.database.start()
+
+    it.sql(TABLE)
+    it.start(QUICK)
+    it.expect_copy("t")
+
+    # First the stream has had a transaction that the server loses, and then it has passed only idle time.
+    for round_number, lost in enumerate(["DELETE FROM t WHERE id = 1", "SELECT pg_switch_wal()"]):
+        earlier = len(it.notices())
+        restart("cp -a data copy")
+        it.sql(lost)
+        [(end,)] = it.sql("SELECT pg_current_wal_lsn()")
+        query = f"SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= '{end}'"
+        wait_for("confirmation", lambda query=query: it.sql(query))
+        assert len(it.notices()) == earlier, "a restart alone needs no repair"
+
+        it.stop()
+        restart("rm -r data && mv copy data")
+        it.sql("INSERT INTO t VALUES (%s, 0)", [10 + round_number])
+        for _ in range(2):
+            it.sql("SELECT pg_switch_wal(); CREATE TEMPORARY TABLE filler ()")
+        it.resume()
+        it.expect_copy("t")
+        wait_for("the repair", lambda earlier=earlier: len(it.notices()) > earlier)
+
+
+def a_crash_that_sets_the_slot_back_needs_no_repair(it: Capture) -> None:
+    it.sql(TABLE)
+    it.start(QUICK)
+    expected = [("r", 1), ("r", 2)]
+    it.expect("t", expected)
+
+    for row in 3, 4:
+        it.sql("INSERT INTO t VALUES (%s, 0)", [row])
+        expected.append(("c", row))
+        it.expect("t", expected)
+        it.database.kill()
+        it.database.start()
+        it.wait_for_streams()
+    it.sql("DELETE FROM t WHERE id = 1")
+    it.expect("t", [*expected, ("d", 1)])
+    it.expect_warnings("lost_input", set())
 
 
 def a_lost_slot_is_repaired(it: Capture) -> None:
@@ -177,7 +227,8 @@ def a_dropped_publication_is_repaired_where_the_server_only_warns(it: Capture) -
 
 
 CHECKS = [a_switchover_is_followed_without_a_snapshot, a_failover_to_a_lagging_standby_is_repaired,
-          a_failover_without_the_slot_is_repaired, a_lost_slot_is_repaired,
+          a_failover_without_the_slot_is_repaired, a_server_that_is_set_back_is_repaired,
+          a_crash_that_sets_the_slot_back_needs_no_repair, a_lost_slot_is_repaired,
           a_slot_that_was_idle_for_too_long_is_repaired, a_connector_that_reads_no_rows_stops_at_a_lost_slot,
           another_system_needs_consent, a_dropped_publication_is_repaired,
           a_dropped_publication_is_repaired_where_the_server_only_warns]

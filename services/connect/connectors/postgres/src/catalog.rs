@@ -123,6 +123,11 @@ pub fn literals(texts: &[String]) -> String {
     texts.iter().map(|text| escape_literal(text)).collect::<Vec<_>>().join(", ")
 }
 
+/// An array of OIDs.
+pub fn oids(oids: impl Iterator<Item = u32>) -> String {
+    format!("'{{{}}}'::oid[]", oids.map(|oid| oid.to_string()).collect::<Vec<_>>().join(","))
+}
+
 /// The tables that the filters allow, by OID.
 pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Scope<'_>) -> Result<Vec<Listed>> {
     let scope = match scope {
@@ -168,27 +173,6 @@ pub async fn larger_than(
            coalesce((SELECT sum(pg_relation_size(relid)) FROM pg_partition_tree(t)), pg_relation_size(t)) ORDER BY 1"
     );
     connection.query_patiently(&sql).await?.iter().map(|row| row.parse(0)).collect()
-}
-
-/// By table, how many of its rows were updated or deleted according to the server's statistics, apart from the
-/// operations that are skipped. A crash resets the counts, and they include transactions that were rolled back.
-pub async fn write_counts(
-    connection: &mut Connection,
-    settings: &Settings,
-    tables: &[Listed],
-) -> Result<BTreeMap<u32, u64>> {
-    let mut count = "0".to_owned();
-    for (operation, statistic) in [("u", "updated"), ("d", "deleted")] {
-        if !settings.common.skips(operation) {
-            count += &format!(" + pg_stat_get_tuples_{statistic}(coalesce(relid::oid, t))");
-        }
-    }
-
-    let oids = tables.iter().map(|table| table.oid.to_string()).collect::<Vec<_>>().join(",");
-    let sql = format!(
-        "SELECT t, sum({count}) FROM unnest('{{{oids}}}'::oid[]) t LEFT JOIN pg_partition_tree(t) ON true GROUP BY t"
-    );
-    connection.query(&sql).await?.iter().map(|row| Ok((row.parse(0)?, row.parse(1)?))).collect()
 }
 
 /// The plain names of `table.include.list` that are not among `tables`, or all its entries if nothing matches.

@@ -235,6 +235,14 @@ impl History {
         }
     }
 
+    /// Notes that the WAL has an update or a delete of a table that had no replica identity at the last survey.
+    pub fn note_missed_writes(&mut self, oid: u32) {
+        if let Some(entry) = self.entries.get_mut(&oid).filter(|entry| !entry.shape.has_identity) {
+            entry.has_missed_writes = true;
+            self.changed.insert(oid);
+        }
+    }
+
     /// Notes that a snapshot reads the table from its first row. Returns whether its topic has outdated rows.
     pub fn begin_snapshot(&mut self, oid: u32, lsn: Lsn) -> bool {
         let Some(entry) = self.entries.get_mut(&oid) else { return false };
@@ -260,9 +268,13 @@ impl History {
         }
     }
 
+    pub fn shapes(&self) -> impl Iterator<Item = &Shape> {
+        self.entries.values().map(|entry| &entry.shape)
+    }
+
     /// The qualified names of all tables.
     pub fn names(&self) -> Vec<String> {
-        self.entries.values().map(|entry| entry.shape.qualified_name()).collect()
+        self.shapes().map(Shape::qualified_name).collect()
     }
 
     /// Notes that an incremental snapshot reads the whole table from its first row.

@@ -19,6 +19,8 @@ mod envelope;
 mod exclusions;
 mod history;
 mod interruption;
+mod landmark;
+mod missed_writes;
 mod offset;
 mod pgoutput;
 mod publication;

@@ -6,6 +6,7 @@
 use highwater_connect_api::{Error, Object, Result};
 use serde_json::{Value, json};
 
+use crate::landmark::Landmark;
 use crate::pgoutput::Lsn;
 use crate::snapshot::Progress;
 use crate::timeline::Timeline;
@@ -22,6 +23,9 @@ pub struct Offset {
     pub filters: Option<String>,
     /// The history that the positions belong to. The offsets of Debezium and of earlier versions have none.
     pub timeline: Option<Timeline>,
+    pub landmark: Option<Landmark>,
+    /// The [epoch](crate::missed_writes) of the statistics from which the history has its counts of writes.
+    pub statistics_epoch: Option<String>,
     /// Whether the stream has reached a change for which a publication did not exist, and cannot go on from here.
     pub is_unpublished: bool,
 }
@@ -57,6 +61,12 @@ impl Offset {
             let number = number("timeline").and_then(|number| number.try_into().ok());
             offset.timeline = Some(Timeline { system_id, number: number.ok_or_else(|| invalid("timeline"))? });
         }
+        if let Some(lsn) = number("landmark_lsn") {
+            let micros = |name: &str| fields.get(name).and_then(Value::as_i64);
+            let server_start_us = micros("server_start_us").ok_or_else(|| invalid("server_start_us"))?;
+            offset.landmark = Some(Landmark { lsn: Lsn(lsn), commit_us: micros("landmark_us"), server_start_us });
+        }
+        offset.statistics_epoch = text("statistics_epoch").map(str::to_owned);
         offset.is_unpublished = is("unpublished", true);
 
         // Debezium has its own fields for a position in its snapshot, and for one inside a transaction.
@@ -122,6 +132,14 @@ impl Offset {
             fields.insert("system_id".into(), timeline.system_id.to_string().into());
             fields.insert("timeline".into(), timeline.number.into());
         }
+        if let Some(landmark) = self.landmark {
+            fields.insert("landmark_lsn".into(), json!(landmark.lsn));
+            fields.extend(landmark.commit_us.map(|micros| ("landmark_us".into(), micros.into())));
+            fields.insert("server_start_us".into(), landmark.server_start_us.into());
+        }
+        if let Some(epoch) = &self.statistics_epoch {
+            fields.insert("statistics_epoch".into(), json!(epoch));
+        }
         if self.is_unpublished {
             fields.insert("unpublished".into(), true.into());
         }
@@ -146,6 +164,8 @@ mod tests {
             snapshot: Some(Progress::default()),
             filters: Some("a1".into()),
             timeline: Some(Timeline { system_id: u64::MAX, number: 2 }),
+            landmark: Some(Landmark { lsn: Lsn(9), commit_us: Some(7), server_start_us: 6 }),
+            statistics_epoch: Some("off".into()),
             is_unpublished: true,
         };
         assert_eq!(offset.horizon(), Lsn(10));

@@ -101,12 +101,13 @@ impl Slot {
 }
 
 impl Replication {
-    /// Starts the stream at `resume`, which must be committed or the slot's own position.
+    /// Starts the stream at `resume`, and leaves the slot at its position `confirmed`.
     pub async fn start(
         mut connection: Connection,
         settings: &Settings,
         publications: &[String],
         resume: Lsn,
+        confirmed: Lsn,
     ) -> Result<Self> {
         let names = publications.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''");
         let messages = if connection.version >= 14 { ", messages 'true'" } else { "" };
@@ -118,7 +119,7 @@ impl Replication {
         while connection.input.next().await?.0 != b'W' {}
 
         let Connection { input, output, .. } = connection;
-        let (confirmed, latest) = watch::channel(resume);
+        let (confirmed, latest) = watch::channel(confirmed);
         let interval = settings.status_interval.min(STATUS_INTERVAL_MAX);
         tokio::spawn(send_status_updates(output, latest, interval));
         Ok(Self { input, confirmed })
@@ -126,7 +127,7 @@ impl Replication {
 
     /// Lets the server discard the WAL before `lsn`.
     pub fn confirm(&self, lsn: Lsn) {
-        self.confirmed.send_replace(lsn);
+        self.confirmed.send_modify(|confirmed| *confirmed = lsn.max(*confirmed));
     }
 
     /// Repeats the last confirmation.

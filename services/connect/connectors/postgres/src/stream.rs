@@ -172,6 +172,9 @@ impl Stream {
                 }
             }
             Event::Begin(begin) => {
+                if let Some(landmark) = &mut offset.landmark {
+                    landmark.note_begin(&begin);
+                }
                 self.begun.push(begin.xid);
                 self.changes = 0;
                 self.time_us = Some(begin.time_us);

@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Error, Result, WarningKind, tolerates_errors};
 use highwater_connect_net::postgres::quote;
+use highwater_connect_net::warn_while_stalled;
 use postgres_protocol::escape::escape_literal;
 
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT};
 use crate::exclusions;
+use crate::missed_writes::{self, Statistics};
 use crate::pgoutput::Lsn;
 use crate::publication::{Publications, unpublished_operation};
 use crate::settings::{Identity, Settings, SnapshotMode};
@@ -32,7 +34,7 @@ pub struct Survey {
     /// The administrator's entries in the publications, by table.
     memberships: BTreeMap<u32, Vec<u32>>,
     schema_memberships: BTreeMap<u32, Vec<String>>,
-    write_counts: BTreeMap<u32, u64>,
+    pub statistics: Statistics,
     /// The OIDs of the columns' types that have no mapping of their own.
     unknown_types: BTreeSet<u32>,
 }
@@ -48,7 +50,7 @@ impl Survey {
         let start = connection.query_one(position).await?.parse(0)?;
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
-        let write_counts = catalog::write_counts(connection, settings, &published).await?;
+        let statistics = Statistics::read(connection, settings, &published).await?;
         let shapes = Shape::read(connection, settings, published.iter().map(|table| table.oid)).await?;
 
         // The tables of a dropped publication must not be taken for dropped ones.
@@ -91,7 +93,7 @@ impl Survey {
         for (table, problem) in &problems {
             context.warnings.raise(WarningKind::UncapturedTable, table, problem);
         }
-        Ok(Self { start, end, shapes, late, memberships, schema_memberships, write_counts, unknown_types })
+        Ok(Self { start, end, shapes, late, memberships, schema_memberships, statistics, unknown_types })
     }
 
     /// Adds the tables that the history lacks, without waiting for the stream. `gap` is why they need a snapshot.
@@ -115,7 +117,7 @@ impl Survey {
             let oid = shape.oid;
             let is_new = history.entry(oid).is_none();
             history.observe(shape.clone(), self.start, None, &settings.common.columns);
-            history.observe_writes(oid, self.write_counts.remove(&oid).unwrap_or(0), misses_writes(shape, settings));
+            history.observe_writes(oid, self.statistics.count(oid), missed_writes::are_possible(shape, settings));
             let memberships = self.memberships.remove(&oid).unwrap_or_default();
             history.observe_selection(oid, memberships, &self.unknown_types, &settings.common);
             history.observe_schemas(oid, self.schema_memberships.remove(&oid).unwrap_or_default());
@@ -134,11 +136,8 @@ impl Survey {
 
     /// Fails if a table has had updates or deletes that the stream lacks, and would have more.
     pub fn check_writes(&self, shared: &Shared) -> Result<()> {
-        let has_missed = |shape: &&Shape| {
-            misses_writes(shape, &shared.settings)
-                && shared.history.entry(shape.oid).is_some_and(|entry| entry.has_missed_writes)
-        };
-        let Some(shape) = self.shapes.iter().find(has_missed) else { return Ok(()) };
+        let has_missed = |shape: &&Shape| shared.history.entry(shape.oid).is_some_and(|entry| entry.has_missed_writes);
+        let Some(shape) = self.lacking_identity(&shared.settings).find(has_missed) else { return Ok(()) };
 
         let name = shape.qualified_name();
         let cause =
@@ -146,6 +145,47 @@ impl Survey {
         let remedy = format!("{} To capture only its inserts, add it to incomplete.tables.", shape.identity_remedy());
         Err(Error::config(cause).with_remedy(remedy))
     }
+
+    /// Whether the statistics show that no write was missed since the history's counts, which are from `epoch`.
+    pub fn rules_out_writes(&self, shared: &Shared, epoch: Option<&str>) -> bool {
+        let is_unchanged = |shape: &Shape| self.statistics.count(shape.oid) == known_count(shape, shared);
+        self.statistics.continues(epoch) && self.lacking_identity(&shared.settings).all(is_unchanged)
+    }
+
+    /// The tables with missed writes according to the WAL, or `None` if the statistics can tell.
+    pub async fn search_writes(&self, shared: &Shared, epoch: Option<&str>) -> Result<Option<BTreeSet<u32>>> {
+        let Shared { settings, context, .. } = shared;
+        let shapes: Vec<_> = self.lacking_identity(settings).collect();
+        let Some(first) = shapes.first() else { return Ok(None) };
+
+        // A count also falls when a partition is dropped, which could hide the writes to the others.
+        let has_fallen = shapes.iter().any(|shape| self.statistics.count(shape.oid) < known_count(shape, shared));
+        if self.statistics.continues(epoch) && !has_fallen {
+            return Ok(None);
+        }
+
+        let name = first.qualified_name();
+        let purpose = format!("the WAL for updates of {name}, which has no replica identity and no statistics");
+        let tables: Vec<_> = shapes.iter().map(|shape| shape.oid).collect();
+        let search = missed_writes::search(&tables, self.end, settings, context);
+        let found = warn_while_stalled(&context.warnings, &name, format!("The task searches {purpose}."), search).await;
+        found.map(Some).map_err(|error| {
+            error.about(format_args!("cannot search {purpose}")).with_remedy(
+                "That needs a free replication slot, a WAL sender and the module test_decoding. To capture only the \
+                 table's inserts, add it to incomplete.tables.",
+            )
+        })
+    }
+
+    /// The tables whose updates and deletes would be missed.
+    fn lacking_identity(&self, settings: &Settings) -> impl Iterator<Item = &Shape> {
+        self.shapes.iter().filter(|shape| missed_writes::are_possible(shape, settings))
+    }
+}
+
+/// How many rows of a table were updated or deleted according to the history.
+fn known_count(shape: &Shape, shared: &Shared) -> u64 {
+    shared.history.entry(shape.oid).and_then(|entry| entry.write_count).unwrap_or(0)
 }
 
 async fn unknown_types(connection: &mut Connection, settings: &Settings, shapes: &[Shape]) -> Result<BTreeSet<u32>> {
@@ -153,12 +193,6 @@ async fn unknown_types(connection: &mut Connection, settings: &Settings, shapes:
     let types = catalog::types(connection, &columns).await?;
     let unknown = columns.iter().zip(&types).filter(|(_, ty)| Mapping::known(ty, &settings.config).is_none());
     Ok(unknown.map(|(column, _)| column.type_oid).collect())
-}
-
-/// Whether the stream lacks a table's updates and deletes, and the user has not accepted that.
-fn misses_writes(shape: &Shape, settings: &Settings) -> bool {
-    let name = shape.qualified_name();
-    !shape.has_identity && !settings.accepts_gaps(&name) && !settings.common.is_signal_table(&name)
 }
 
 /// Brings the publications up to date. A table that cannot be published does not hold up the others.

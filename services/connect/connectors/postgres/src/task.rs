@@ -22,7 +22,10 @@ use crate::envelope::Envelopes;
 use crate::exclusions;
 use crate::history::History;
 use crate::interruption::Interruption;
+use crate::landmark::{self, Landmark};
+use crate::missed_writes::{self, Clearance};
 use crate::offset::{Offset, Partial};
+use crate::pgoutput::Lsn;
 use crate::publication::Publications;
 use crate::settings::{Settings, SnapshotMode};
 use crate::slot::{self, Replication, Slot};
@@ -42,6 +45,9 @@ pub struct Capture {
     offset: Offset,
     /// The offset that the last batch had, or that the task has started from.
     reported: Option<Offset>,
+    /// The position in the last offset that is committed.
+    committed: Lsn,
+    clearance: Clearance,
     /// `None` if there is only a snapshot.
     stream: Option<Stream>,
     chunks: Chunks,
@@ -120,6 +126,8 @@ impl Capture {
         let mut capture = Self {
             next_survey: now + shared.settings.status_interval,
             heartbeats: Heartbeats::new(&shared.settings.config),
+            committed: offset.resume,
+            clearance: Clearance::default(),
             shared,
             offset,
             reported: stored,
@@ -133,6 +141,8 @@ impl Capture {
             has_gaps_to_check: true,
             failure: None,
         };
+        capture.advance_slot();
+
         // The first view precedes every change that is made once the task is reported as running.
         capture.maybe_open_slice().await?;
         Ok(capture)
@@ -220,6 +230,7 @@ impl Capture {
         self.maybe_add_heartbeat(now, &mut batch).await?;
         let is_due = self.maybe_update_status(now).await?;
 
+        self.maybe_apply_survey().await?;
         self.maybe_survey(now).await;
         let repeats = self.shared.settings.snapshot_mode == SnapshotMode::WhenNeeded;
         self.shared.history.report(repeats, &mut self.shared.incremental, &self.shared.context.warnings);
@@ -273,13 +284,38 @@ impl Capture {
         Ok(is_due)
     }
 
-    /// Applies the last survey once the stream has reached it, and takes another when that is due.
+    /// Lets the server discard the WAL that is delivered, unless it may have to be searched for missed writes.
+    fn advance_slot(&self) {
+        let Some(stream) = &self.stream else { return };
+        let Shared { history, settings, .. } = &self.shared;
+        let is_held = history.shapes().any(|shape| missed_writes::are_possible(shape, settings));
+        stream.replication.confirm(if is_held { self.committed.min(self.clearance.lsn) } else { self.committed });
+    }
+
+    /// Applies the last survey once the stream has reached it.
+    async fn maybe_apply_survey(&mut self) -> Result<()> {
+        let Some(mut survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) else { return Ok(()) };
+        let shared = &mut self.shared;
+        let searched = survey.search_writes(shared, self.offset.statistics_epoch.as_deref()).await?;
+        survey.apply(shared);
+        self.offset.statistics_epoch = Some(survey.statistics.epoch.clone());
+
+        if let Some(written) = searched {
+            if written.is_empty() {
+                self.clearance.advance(survey.end);
+            }
+            for table in written {
+                shared.history.note_missed_writes(table);
+            }
+        }
+
+        self.failure = survey.check_writes(shared).err();
+        self.advance_slot();
+        Ok(())
+    }
+
     async fn maybe_survey(&mut self, now: Instant) {
         let shared = &mut self.shared;
-        if let Some(mut survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) {
-            survey.apply(shared);
-            self.failure = survey.check_writes(shared).err();
-        }
         if self.stream.is_none() || now < self.next_survey {
             return;
         }
@@ -297,6 +333,10 @@ impl Capture {
         match survey {
             Ok(survey) => {
                 warnings.clear(WarningKind::StalledInput, "catalog");
+                if self.failure.is_none() && survey.rules_out_writes(shared, self.offset.statistics_epoch.as_deref()) {
+                    self.clearance.note_statistics(survey.end, Instant::now());
+                }
+
                 // A stream that stays behind would never reach the newest survey.
                 self.survey.get_or_insert(survey);
             }
@@ -364,11 +404,12 @@ impl Source for Capture {
 
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            if let Some(stream) = &self.stream
+            if self.stream.is_some()
                 && let Some(offset) = committed.offsets.get(&self.shared.settings.common.partition())
             {
                 let offset = Offset::parse(offset)?;
-                stream.replication.confirm(offset.resume);
+                self.committed = offset.resume;
+                self.advance_slot();
 
                 // All earlier changes are committed now, and the next task deals with the interruption.
                 if offset.is_unpublished {
@@ -432,6 +473,7 @@ impl Shared {
     async fn first_survey(&mut self, offset: &mut Offset, problems: Problems) -> Result<Survey> {
         let survey = Survey::take(self, problems).await?;
         survey.check_writes(self)?;
+        offset.statistics_epoch.get_or_insert_with(|| survey.statistics.epoch.clone());
 
         let filters = self.settings.filters_hash();
         match offset.filters.replace(filters.clone()) {
@@ -457,10 +499,15 @@ impl Shared {
         })?;
         let slot = Slot::acquire(connection, settings, context).await?;
         let timeline = Timeline::identify(&mut replication).await?;
-        let interruption = match stored {
-            Some(offset) => Interruption::find(offset, slot, timeline, &mut replication, settings).await?,
-            None => None,
-        };
+        let server_start_us = landmark::server_start_us(connection).await?;
+        let mut interruption = None;
+        if let Some(offset) = stored {
+            interruption = Interruption::find(offset, slot, timeline, &mut replication, settings).await?;
+            if interruption.is_none() {
+                interruption = self.find_restore(offset, slot, server_start_us).await?;
+            }
+        }
+
         let mut offset = self.starting_offset(stored, interruption.as_ref())?;
         offset.timeline = Some(timeline);
 
@@ -487,9 +534,31 @@ impl Shared {
         let confirmed = warn_while_stalled(&self.context.warnings, &settings.slot, message, created).await?;
         offset.resume = offset.resume.max(confirmed);
 
-        let replication = Replication::start(replication, settings, &self.publications.names, offset.resume).await?;
+        let first = Landmark { lsn: offset.resume, commit_us: None, server_start_us };
+        offset.landmark = Some(Landmark { server_start_us, ..offset.landmark.unwrap_or(first) });
+
+        let names = &self.publications.names;
+        let replication = Replication::start(replication, settings, names, offset.resume, confirmed).await?;
         let stream = Stream::new(replication, &offset);
         Ok((offset, stream, problems))
+    }
+
+    /// Checks that a server that has restarted still has the history of the offset.
+    async fn find_restore(
+        &mut self,
+        offset: &Offset,
+        slot: Slot,
+        server_start_us: i64,
+    ) -> Result<Option<Interruption>> {
+        let Self { context, settings, connection, publications, .. } = self;
+        let unchecked = offset.landmark.filter(|landmark| landmark.server_start_us != server_start_us);
+        let (Some(landmark), Slot::Confirmed(confirmed)) = (unchecked, slot) else { return Ok(None) };
+        let is_lost = landmark.is_lost(confirmed, offset.resume, &publications.names, settings, context).await?;
+
+        // The server may take a moment to release the slot again.
+        Slot::acquire(connection, settings, context).await?;
+        let cause = "the server was set back, and has other changes before the offset".to_owned();
+        Ok(is_lost.then_some(Interruption { cause, resume: Lsn(0), is_other_system: false }))
     }
 
     /// The stored offset, with a new snapshot if `snapshot.mode` or an interruption calls for one.

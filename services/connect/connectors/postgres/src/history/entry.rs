@@ -35,8 +35,8 @@ pub struct Entry {
     /// How many rows had been updated or deleted at the last survey. While the table has a replica identity, it is
     /// stored only with other changes. It is `None` until a survey has counted a table that is older than the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) write_count: Option<u64>,
-    /// Whether that count has grown while the table has no replica identity.
+    pub write_count: Option<u64>,
+    /// Whether rows were updated or deleted while the table has no replica identity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_missed_writes: bool,
     /// The transaction that has truncated all partitions since the shape was read.
