@@ -3,7 +3,7 @@
 import json
 
 from capture import Capture
-from databases import MySql
+from databases import BinlogMariaDb, MySql
 
 REPAIR = {"cascade.handling.mode": "repair"}
 
@@ -14,9 +14,12 @@ def create_child(it: Capture, table: str, parent: str, actions: str) -> None:
            f"INSERT INTO {table} VALUES (1, 1), (2, 2), (3, 3)")
 
 
-def leave_cascades_to_innodb(it: Capture) -> None:
+def leave_cascades_to_innodb(it: Capture, *flags: str) -> None:
     if not it.is_mariadb:
-        it.server = it.stack.enter_context(MySql("--loose-innodb-native-foreign-keys=ON"))
+        it.server = it.stack.enter_context(MySql("--loose-innodb-native-foreign-keys=ON", *flags))
+        it.create_database()
+    elif flags:
+        it.server = it.stack.enter_context(BinlogMariaDb(*flags))
         it.create_database()
 
 
@@ -56,6 +59,43 @@ def a_cascade_is_repaired_through_tables_that_are_not_captured(it: Capture) -> N
     it.put(REPAIR)
     it.expect_equal(*children)
     assert it.copy("deleted") == [(2, 2)]
+
+
+def a_cascade_through_a_table_that_the_user_cannot_read_is_not_missed(it: Capture) -> None:
+    leave_cascades_to_innodb(it)
+    it.fill("items", [1, 2, 3])
+    create_child(it, "shop.hidden", f"{it.name}.items", "ON DELETE CASCADE")
+    create_child(it, "children", "shop.hidden", "ON DELETE CASCADE")
+    user = f"{it.name}@'127.0.0.1'"
+    it.sql(f"CREATE USER {user} IDENTIFIED BY 'secret'", f"GRANT SELECT ON {it.name}.* TO {user}",
+           f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}")
+    keys = {"database.user": it.name}
+    it.start(keys)
+    it.catch_up()
+
+    it.sql("UPDATE items SET n = 1")
+    expect_no_repair(it, "children")
+
+    it.sql("DELETE FROM items WHERE id = 1")
+    it.expect_status("FAILED", f"{it.name}.children", "through shop.hidden", "grant SELECT")
+    it.put(keys | REPAIR)
+    it.expect_equal("children")
+    assert it.copy("children") == [(2, 2), (3, 3)]
+
+
+def a_database_that_the_binlog_lacks_stops_the_task(it: Capture) -> None:
+    leave_cascades_to_innodb(it, "--binlog-ignore-db=shop")
+    it.sql("CREATE TABLE shop.owners LIKE items", "INSERT INTO shop.owners VALUES (1, 0), (2, 0), (3, 0)")
+    it.put({"database.include.list": f"shop,{it.name}"})
+    it.expect_status("FAILED", "changes of shop.owners would be missed")
+
+    it.start()
+    create_child(it, "restricted", "shop.owners", "")
+    it.catch_up()
+    create_child(it, "children", "shop.owners", "ON DELETE CASCADE")
+    it.expect_status("FAILED", f"changes of {it.name}.children would be missed", "shop.owners", "binlog-ignore-db")
+    it.put({"repair.exclude.list": ".*children"})
+    it.expect_equal("children")
 
 
 def a_foreign_key_counts_at_its_place_in_the_binlog(it: Capture) -> None:
@@ -122,5 +162,7 @@ def a_logged_cascade_needs_no_repair(it: Capture) -> None:
 
 
 CHECKS = [a_cascade_is_repaired_through_tables_that_are_not_captured, a_foreign_key_counts_at_its_place_in_the_binlog,
+          a_cascade_through_a_table_that_the_user_cannot_read_is_not_missed,
+          a_database_that_the_binlog_lacks_stops_the_task,
           a_cascade_into_a_table_without_a_key_stops_the_task, offsets_without_foreign_keys_are_completed,
           a_logged_cascade_needs_no_repair]

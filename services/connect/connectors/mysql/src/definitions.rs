@@ -3,7 +3,7 @@
 //! The server has only the current definition. It holds for an earlier place in the binlog if no DDL since then has
 //! changed the table, which is checked by reading ahead.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use highwater_connect_api::{Error, Result};
 
@@ -90,7 +90,10 @@ pub fn parse(ddl: &[u8], server: &Server, name: &TableName) -> Result<Shown> {
 /// Other tables of the captured databases are read too, since a migration may rename them to captured ones.
 async fn show_missing(shared: &mut Shared) -> Result<BTreeMap<TableName, Shown>> {
     let is_recovery = shared.settings.snapshot_mode == SnapshotMode::Recovery;
-    let sought = followable_sought(shared).await?;
+
+    // A definition could not be followed in a database whose DDL the binlog lacks.
+    let mut sought = shared.history.sought().clone();
+    sought.retain(|name| !shared.server.filter.omits(&name.database));
 
     let mut tables = BTreeMap::new();
     for name in shared.list_tables().await? {
@@ -111,17 +114,6 @@ async fn show_missing(shared: &mut Shared) -> Result<BTreeMap<TableName, Shown>>
         }
     }
     Ok(tables)
-}
-
-/// The sought tables, apart from those of a database whose DDL the binlog lacks.
-async fn followable_sought(shared: &mut Shared) -> Result<BTreeSet<TableName>> {
-    let mut sought = shared.history.sought().clone();
-    if !sought.is_empty() {
-        let databases = sought.iter().map(|name| name.database.clone()).collect();
-        let unlogged = shared.server.unlogged(&mut shared.connection, databases).await?;
-        sought.retain(|name| !unlogged.contains(&name.database));
-    }
-    Ok(sought)
 }
 
 /// Removes the tables and databases that DDL after the checkpoint has changed.

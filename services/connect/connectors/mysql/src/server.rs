@@ -1,6 +1,7 @@
 //! The server's kind and settings, and the queries for its binlog's end and its tables.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use highwater_connect_api::{Error, Result};
 
@@ -11,7 +12,8 @@ use crate::schema::{self, TableName};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'log_bin', 'binlog_format', \
     'binlog_row_image', 'binlog_row_value_options', 'gtid_mode', 'server_id', 'server_uuid', 'log_slave_updates', \
-    'log_replica_updates', 'lower_case_table_names', 'explicit_defaults_for_timestamp')";
+    'log_replica_updates', 'lower_case_table_names', 'explicit_defaults_for_timestamp', \
+    'innodb_native_foreign_keys')";
 const SYSTEM_DATABASES: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
 
 /// What a task reads about the server when it starts.
@@ -20,6 +22,15 @@ pub struct Server {
     variables: BTreeMap<String, String>,
     /// The character set of each collation id.
     charsets: BTreeMap<u16, String>,
+    /// It is empty until [`Server::check`] has read it.
+    pub filter: BinlogFilter,
+}
+
+/// The options `binlog-do-db` and `binlog-ignore-db`, which change only with a restart.
+#[derive(Default)]
+pub struct BinlogFilter {
+    logged: String,
+    ignored: String,
 }
 
 impl Server {
@@ -38,7 +49,7 @@ impl Server {
         let view = if has_shared_collations { "collation_character_set_applicability" } else { "collations" };
         let rows = connection.query(&format!("SELECT id, character_set_name FROM information_schema.{view}")).await?;
         let charsets = rows.iter().filter_map(|row| Some((row.number(0).ok()?, row.text(1)))).collect();
-        Ok(Self { dialect, variables, charsets })
+        Ok(Self { dialect, variables, charsets, filter: BinlogFilter::default() })
     }
 
     /// A global variable; empty if the server does not have it.
@@ -64,7 +75,7 @@ impl Server {
     }
 
     /// Checks that the binlog has every column of every changed row.
-    pub async fn check(&self, connection: &mut Connection) -> Result<()> {
+    pub async fn check(&mut self, connection: &mut Connection) -> Result<()> {
         if self.variable("log_bin") != "ON" {
             return Err(Error::config("the server writes no binlog")
                 .with_remedy("Restart it with --log-bin and --binlog-format=ROW."));
@@ -92,15 +103,15 @@ impl Server {
                     .with_remedy("Restart it with --log-slave-updates, or connect to the primary."));
             }
         }
+
+        let status = self.status(connection).await?;
+        self.filter = BinlogFilter { logged: status.text(2), ignored: status.text(3) };
         Ok(())
     }
 
-    /// The databases among `databases` that `binlog-do-db` or `binlog-ignore-db` keep out of the binlog.
-    pub async fn unlogged(&self, connection: &mut Connection, mut databases: Vec<String>) -> Result<Vec<String>> {
-        let status = self.status(connection).await?;
-        let lists = |index, database: &str| status.text(index).split(',').any(|listed| listed == database);
-        databases.retain(|database| if status.text(2).is_empty() { lists(3, database) } else { !lists(2, database) });
-        Ok(databases)
+    /// Whether the binlog has the rows that foreign keys change, as it has by default since MySQL 9.6.
+    pub fn logs_cascades(&self) -> bool {
+        self.variable("innodb_native_foreign_keys") == "OFF"
     }
 
     /// The end of the binlog.
@@ -143,6 +154,26 @@ impl Server {
         let has_new_name = !self.dialect.is_mariadb && self.dialect.version >= 8_02_00;
         connection.query_one(if has_new_name { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }).await
     }
+}
+
+impl BinlogFilter {
+    pub fn is_empty(&self) -> bool {
+        self.logged.is_empty() && self.ignored.is_empty()
+    }
+
+    /// Whether the binlog lacks the changes of a database.
+    pub fn omits(&self, database: &str) -> bool {
+        let has = |list: &str| list.split(',').any(|listed| listed == database);
+        if self.logged.is_empty() { has(&self.ignored) } else { !has(&self.logged) }
+    }
+}
+
+/// The error for a captured table that can change without any event. `cause` is a clause.
+pub fn unlogged(table: &TableName, cause: impl Display) -> Error {
+    Error::config(format_args!("changes of {table} would be missed, since {cause}")).with_remedy(
+        "Correct the server's binlog-do-db or binlog-ignore-db, and run `highwater connect snapshot --repair` for the \
+         table if it was read before. Or exclude the table. If its copies may differ, add it to repair.exclude.list.",
+    )
 }
 
 pub fn is_system_database(name: &str) -> bool {

@@ -220,8 +220,12 @@ impl Settings {
 
     /// Whether the operator accepts that a table's topic lacks the deletes of cascades.
     pub fn accepts_cascades(&self, table: &str) -> bool {
-        self.common.config.string("cascade.handling.mode") == "repair"
-            || self.unrepaired.iter().any(|pattern| pattern.selects(table))
+        self.common.config.string("cascade.handling.mode") == "repair" || self.may_differ(table)
+    }
+
+    /// Whether the operator accepts that a table's copies differ from it.
+    pub fn may_differ(&self, table: &str) -> bool {
+        self.unrepaired.iter().any(|pattern| pattern.selects(table))
     }
 
     /// Whether the initial snapshot reads a table.

@@ -1,7 +1,5 @@
 //! Decides where a task starts, from its stored offset and `snapshot.mode`.
 
-use std::collections::BTreeSet;
-
 use highwater_connect_api::{Error, Object, Record, Result, WarningKind};
 
 use crate::binlog::{OpenError, check_continuity};
@@ -10,7 +8,7 @@ use crate::definitions;
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, FIRST_EVENT_POS, Offset, Position};
 use crate::schema::Change;
-use crate::server::mariadb_gtids;
+use crate::server::{mariadb_gtids, unlogged};
 use crate::settings::SnapshotMode;
 use crate::shared::Shared;
 use crate::snapshot::Progress;
@@ -122,19 +120,16 @@ async fn check(shared: &mut Shared) -> Result<()> {
         return Ok(());
     }
 
-    let Shared { server, connection, context, .. } = shared;
+    let Shared { server, connection, context, settings, .. } = shared;
     server.check(connection).await?;
     if server.dialect.is_mariadb && context.config.boolean("include.query") {
         return Err(Error::config("include.query is not supported with MariaDB").with_remedy("Remove the key."));
     }
 
-    let databases: BTreeSet<_> = tables.into_iter().map(|name| name.database).collect();
-    for database in server.unlogged(connection, databases.into_iter().collect()).await? {
-        let message =
-            format_args!("The binlog lacks the database {database}. Check binlog-do-db and binlog-ignore-db.");
-        context.warnings.raise(WarningKind::UncapturedTable, &database, message);
+    match tables.iter().find(|name| server.filter.omits(&name.database) && !settings.may_differ(&name.to_string())) {
+        Some(name) => Err(unlogged(name, "the binlog lacks its database")),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 fn wants_rows(shared: &Shared) -> bool {

@@ -80,6 +80,8 @@ impl Stream {
         target: Option<&Position>,
         batch: &mut Batch,
     ) -> Result<Stop> {
+        self.cascades.check_origins(shared).await?;
+
         let mut steps = 0_usize;
         let stop = loop {
             steps += 1;

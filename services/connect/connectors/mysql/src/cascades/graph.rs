@@ -52,6 +52,10 @@ impl Graph {
         graph
     }
 
+    pub fn parents(&self) -> impl Iterator<Item = &TableName> {
+        self.0.keys()
+    }
+
     pub fn is_parent(&self, name: &TableName) -> bool {
         self.0.contains_key(name)
     }
