@@ -2,8 +2,11 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
+from databases import BinlogMariaDb
 from harness import wait_for
+from servers import Standby
 from setting import SOURCE, Setting
 
 
@@ -124,6 +127,85 @@ def a_written_row_is_awaited_without_a_privilege(it: Setting) -> None:
         expect_late_row(it, table)
 
 
+def expect_notes(it: Setting, table: str, notes: list[str]) -> None:
+    def found() -> list[str]:
+        return [row["note"] for row in it.read(table)]
+    wait_for(lambda: f"{notes} in {table}, but {found()}", lambda: found() == notes)
+
+
+def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
+    """Its transaction has read the clock and has not written, which a standby and a user without PROCESS cannot see."""
+    it.create_events("unseen")
+    it.sql("INSERT INTO unseen (note) VALUES ('first')")
+    keys = {"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "unseen"}
+
+    with ExitStack() as stack:
+        pool = stack.enter_context(ThreadPoolExecutor())
+        if it.is_postgres:
+            keys["connection.url"] = stack.enter_context(Standby(it.database)).jdbc
+        else:
+            it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+            keys["connection.user"] = "plain"
+        it.source("unseen", keys)
+        it.read_until("unseen", "first")
+
+        lock = it.either("pg_advisory_lock(1)", "GET_LOCK('unseen', 120)")
+        insert = it.either(f"SELECT {lock}; INSERT INTO unseen (note) VALUES ('late')",
+                           f"INSERT INTO unseen (note) VALUES (IF({lock}, 'late', NULL))")
+        waiters = it.either("SELECT 1 FROM pg_locks WHERE NOT granted",
+                            "SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'")
+        with it.session() as holder:
+            holder.cursor().execute(f"SELECT {lock}")
+            late = pool.submit(it.sql, insert)
+            wait_for("the statement", lambda: it.sql(waiters))
+            it.sql("INSERT INTO unseen (note) VALUES ('prompt')")
+            it.read_until("unseen", "prompt")
+        late.result()
+        it.read_until("unseen", "late")
+
+        # Neither a restart nor another column repeats a row.
+        it.worker.call("POST", "/connectors/unseen/tasks/0/restart")
+        it.sql("INSERT INTO unseen (note) VALUES ('next')")
+        it.read_until("unseen", "next")
+        it.sql("ALTER TABLE unseen ADD n int")
+        it.sql("INSERT INTO unseen (note) VALUES ('last')")
+        expect_notes(it, "unseen", ["first", "prompt", "late", "next", "last"])
+
+
+def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
+    """It shows no transaction of its primary. A row that arrives while the task is down repeats only its neighbours."""
+    if it.is_postgres:
+        return
+    with BinlogMariaDb() as primary, BinlogMariaDb() as replica:
+        replica.sql(f"CHANGE MASTER TO master_host = '127.0.0.1', master_port = {primary.port}, "
+                    "master_user = 'connect', master_password = 'secret', master_use_gtid = slave_pos")
+        replica.sql("START SLAVE")
+        primary.sql("CREATE TABLE applied (id int AUTO_INCREMENT PRIMARY KEY, note text)")
+        primary.sql("INSERT INTO applied (note) SELECT 'old' FROM seq_1_to_31")
+        wait_for("replication", lambda: replica.sql("SHOW TABLES"))
+        start(it, "applied", {"connection.url": replica.jdbc})
+        notes = ["old"] * 31
+
+        with primary.connect(autocommit=False) as slow:
+            slow.query("INSERT INTO applied (note) VALUES ('late')")
+            primary.sql("INSERT INTO applied (note) VALUES ('prompt')")
+            it.read_until("applied", "prompt")
+            slow.commit()
+            notes += ["prompt", "late"]
+            expect_notes(it, "applied", notes)
+
+            slow.query("INSERT INTO applied (note) VALUES ('later')")
+            primary.sql("INSERT INTO applied (note) VALUES ('last')")
+            it.read_until("applied", "last")
+            it.worker.call("PUT", "/connectors/applied/stop")
+            it.worker.wait_for_tasks("applied", count=0)
+            slow.commit()
+        wait_for("replication", lambda: replica.sql("SELECT 1 FROM applied WHERE note = 'later'"))
+        it.worker.call("PUT", "/connectors/applied/resume")
+        expect_notes(it, "applied", [*notes, "last", *["old"] * 7, "late", "prompt", "later", "last"])
+
+
 CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
           a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted,
-          a_written_row_is_awaited_without_a_privilege]
+          a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
+          a_replica_loses_no_row_that_commits_late]

@@ -4,6 +4,7 @@ mod cursor;
 mod decode;
 mod horizon;
 mod reader;
+mod recent;
 mod settings;
 mod tables;
 mod uncommitted;
@@ -48,7 +49,7 @@ impl Connector for SqlSource {
         Direction::Source
     }
 
-    /// A bulk copy has no offsets. Elsewhere no row repeats, but only PostgreSQL shows every open transaction.
+    /// A bulk copy has no offsets, and only PostgreSQL shows every open transaction.
     fn delivery(&self, config: &Config) -> Delivery {
         match Settings::new(config, &Access::OPERATOR) {
             Ok(settings)

@@ -73,6 +73,15 @@ impl Position {
         Ok(Self { place: Place { timestamp: micros, counter: integer("incrementing")?, digest }, rows_read })
     }
 
+    /// Whether all rows of a place are read.
+    pub fn covers(&self, place: &Place) -> bool {
+        match &self.place {
+            Place { timestamp: Some(last), counter: None, digest: None } => place.timestamp <= Some(*last),
+            own if self.rows_read.is_some() => place < own,
+            own => place <= own,
+        }
+    }
+
     pub fn to_offset(&self) -> Object {
         let Place { timestamp, counter, digest } = &self.place;
         let fields = [
@@ -114,12 +123,29 @@ impl Order {
 
     /// The query for the rows after `position` and within `bound`. Its last columns are the row's place.
     pub fn query(&self, relation: &str, columns: &[Column], position: &Position, bound: Bound) -> String {
+        self.select(relation, columns, position, self.below(bound))
+    }
+
+    /// The same for the rows up to the timestamp of `last` or, if there is no timestamp, up to its counter.
+    pub fn query_up_to(&self, relation: &str, columns: &[Column], position: &Position, last: &Place) -> String {
+        let limits = match &self.timestamp {
+            Some((timestamp, zone)) => {
+                let time = last.timestamp.map(|instant| sql::print_timestamp(wall_clock_us(instant, zone)));
+                let limit = time.map_or("NULL".to_owned(), |time| format!("'{time}'"));
+                [format!("{timestamp} <= {limit}")].into_iter().chain(self.counted()).collect()
+            }
+            None => self.below(Bound { counter: last.counter, ..Bound::default() }),
+        };
+        self.select(relation, columns, position, limits)
+    }
+
+    fn select(&self, relation: &str, columns: &[Column], position: &Position, limits: Vec<String>) -> String {
         let list: Vec<_> = columns.iter().map(|column| selection(self.dialect, column)).collect();
         if self.expressions().next().is_none() {
             return format!("SELECT {} FROM {relation}", list.join(", "));
         }
 
-        let conditions: Vec<_> = self.below(bound).into_iter().chain(self.after(position)).collect();
+        let conditions: Vec<_> = limits.into_iter().chain(self.after(position)).collect();
         // By number, since a name could be that of two selected columns.
         let numbers: Vec<_> = self.expressions().zip(list.len() + 1..).map(|(_, number)| number.to_string()).collect();
         let list: Vec<_> = list.iter().map(String::as_str).chain(self.expressions()).collect();
@@ -164,8 +190,12 @@ impl Order {
         // Before clocks are set back, rows are yet to come for the hour that will repeat.
         let ahead = wall_clock_us(bound.timestamp + 2 * HOUR_US, zone) - 2 * HOUR_US;
         let limit = sql::print_timestamp(wall_clock_us(bound.timestamp, zone).min(ahead));
-        let counted = self.counter.iter().map(|counter| format!("{counter} IS NOT NULL"));
-        [format!("{timestamp} < '{limit}'")].into_iter().chain(counted).collect()
+        [format!("{timestamp} < '{limit}'")].into_iter().chain(self.counted()).collect()
+    }
+
+    /// The condition for the rows that have a counter, if the order needs one.
+    fn counted(&self) -> Option<String> {
+        self.counter.as_ref().map(|counter| format!("{counter} IS NOT NULL"))
     }
 
     /// The condition for the rows that are unread at `position`, unless all are.

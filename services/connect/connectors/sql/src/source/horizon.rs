@@ -75,6 +75,14 @@ pub async fn is_visible(connection: &mut Connection) -> Result<bool> {
     }
 }
 
+/// Whether the server gets its rows from another one, whose open transactions it does not show in full.
+pub async fn is_replica(connection: &mut Connection) -> Result<bool> {
+    match connection.dialect() {
+        Dialect::Postgres => is_standby(connection).await,
+        Dialect::MySql => mysql::is_replica(connection).await,
+    }
+}
+
 /// Whether the server is a standby of PostgreSQL.
 pub async fn is_standby(connection: &mut Connection) -> Result<bool> {
     Ok(connection.dialect() == Dialect::Postgres && connection.exists("SELECT 1 WHERE pg_is_in_recovery()").await?)

@@ -20,11 +20,12 @@ use tokio::sync::mpsc::Sender;
 use super::cursor::{Order, Place, Position};
 use super::decode::Decoder;
 use super::horizon::{self, Bound, Horizon};
+use super::recent::{Past, RecentRows};
 use super::settings::Settings;
 use super::tables;
 use super::uncommitted::{self, WrittenPlaces};
 use super::zone::LocalColumn;
-use crate::database::{Connection, Purpose, Rows};
+use crate::database::{Connection, Purpose, Row, Rows};
 use crate::dialect::TableName;
 
 const BATCH_ROWS_MAX: usize = 10_000;
@@ -43,6 +44,8 @@ pub struct Reader {
     connection: Connection,
     /// The session that sees uncommitted rows, if the server hides its transactions.
     dirty_connection: Option<Connection>,
+    /// Whether rows can appear behind a position, since the server does not show every open transaction.
+    has_late_rows: bool,
     settings: Settings,
     inputs: Vec<Input>,
     batches: Sender<SourceBatch>,
@@ -57,6 +60,8 @@ struct Input {
     topic: Arc<str>,
     partition: SourcePartition,
     position: Position,
+    /// `None` if no row can appear behind the position.
+    recent: Option<RecentRows>,
     /// Kept between polls, so that records share their schema while the columns stay the same.
     decoder: Option<Arc<Decoder>>,
     /// Since when polls have ended before an uncommitted row, without reading any other.
@@ -74,13 +79,16 @@ impl Reader {
     pub async fn open(context: &Context, offsets: &SourceOffsets, batches: Sender<SourceBatch>) -> Result<Self> {
         let mut settings = Settings::new(&context.config, &context.access)?;
         let mut connection = Connection::open(context, Purpose::Read).await?;
+        let wants_late_rows = settings.awaits_transactions && !settings.is_bulk();
         let mut dirty_connection = None;
-        if settings.awaits_transactions
-            && !settings.is_bulk()
-            && !can_await_transactions(&mut connection, context).await?
-        {
-            settings.awaits_transactions = false;
-            dirty_connection = Some(uncommitted::connect(context).await?);
+        let mut has_late_rows = false;
+        if wants_late_rows {
+            check_delivery(&mut connection, context).await?;
+            if !horizon::is_visible(&mut connection).await? {
+                settings.awaits_transactions = false;
+                dirty_connection = Some(uncommitted::connect(context).await?);
+            }
+            has_late_rows = dirty_connection.is_some() || horizon::is_replica(&mut connection).await?;
         }
 
         let mut initial = Position::default();
@@ -90,14 +98,24 @@ impl Reader {
             other => other.map(|millis| millis * 1000),
         };
 
-        let inputs = match &settings.query {
+        let mut inputs: Vec<_> = match &settings.query {
             Some(query) => vec![Input::of_query(query, &settings, offsets, &initial)?],
             None => {
                 let input = |table| Input::of_table(table, &settings, offsets, &initial);
                 tables::of_task(&context.config)?.into_iter().map(input).collect::<Result<_>>()?
             }
         };
-        Ok(Self { connection, dirty_connection, settings, inputs, batches, warnings: context.warnings.clone() })
+
+        // What has arrived late on a former standby is looked for once more.
+        let count = inputs.len();
+        for input in inputs.iter_mut().filter(|_| wants_late_rows) {
+            let stored = offsets.get(&input.partition).map(|offset| RecentRows::parse(offset, &input.position, count));
+            let fresh = || has_late_rows.then(|| RecentRows::new(&input.position, count));
+            input.recent = stored.transpose()?.flatten().or_else(fresh);
+        }
+
+        let warnings = context.warnings.clone();
+        Ok(Self { connection, dirty_connection, has_late_rows, settings, inputs, batches, warnings })
     }
 
     /// Polls until something fails.
@@ -131,6 +149,12 @@ impl Reader {
         }
 
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
+            let late = input.read_late(&scan, &mut self.connection, &self.settings, &self.batches).await;
+            late.map_err(|error| input.locate(error, &self.settings))?;
+            if !self.has_late_rows {
+                input.recent = None;
+            }
+
             let sessions = (&mut self.connection, self.dirty_connection.as_mut());
             let read = input.read(&scan, sessions, &self.settings, &self.batches, &self.warnings).await;
             read.map_err(|error| input.locate(error, &self.settings))?;
@@ -192,6 +216,7 @@ impl Input {
             topic,
             partition,
             position: start(offset, initial)?,
+            recent: None,
             decoder: None,
             blocked_since: None,
         })
@@ -203,7 +228,7 @@ impl Input {
         // The line break ends a comment.
         let relation = format!("({query}\n) t");
         let topic = settings.topic_prefix.as_str().into();
-        Ok(Self { table: None, relation, topic, partition, position, decoder: None, blocked_since: None })
+        Ok(Self { table: None, relation, topic, partition, position, recent: None, decoder: None, blocked_since: None })
     }
 
     /// Describes the input, and notes its highest counter.
@@ -216,6 +241,12 @@ impl Input {
         };
         let names = self.table.as_ref().map(|table| tables::qualified_names(table, settings)).unwrap_or_default();
         let order = Order::new(settings, &names, &columns)?;
+
+        if let Some(recent) = &mut self.recent
+            && self.decoder.as_ref().is_some_and(|decoder| decoder.columns != columns)
+        {
+            recent.forget_places(&self.position);
+        }
 
         let decoder = match self.decoder.take().filter(|decoder| decoder.columns == columns) {
             Some(decoder) => decoder,
@@ -232,6 +263,38 @@ impl Input {
             })?;
         }
         Ok(Scan { decoder, order, bound })
+    }
+
+    /// Sends the rows that have appeared behind the position.
+    async fn read_late(
+        &mut self,
+        Scan { decoder, order, .. }: &Scan,
+        connection: &mut Connection,
+        settings: &Settings,
+        batches: &Sender<SourceBatch>,
+    ) -> Result<()> {
+        let Some(recent) = &mut self.recent else { return Ok(()) };
+        let past = Past { relation: &self.relation, order, position: &self.position };
+        let Some(start) = recent.find_late(past, connection).await? else { return Ok(()) };
+
+        let mut rows = past.read(&start, &decoder.columns, connection).await?;
+        let mut batch = SourceBatch::default();
+        let mut bytes = 0;
+        while let Some(found) = rows.next().await? {
+            let Some(recent) = self.recent.as_mut().filter(|recent| !recent.contains(&found)) else { continue };
+            recent.insert(found.place);
+            bytes += decoder.size(&found.row);
+            self.add_record(&found.row, decoder, settings, &mut batch);
+
+            if batch.records.len() + batch.unreadable.len() >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX {
+                let offsets = self.offsets(settings);
+                send(batches, SourceBatch { offsets, has_more: true, ..std::mem::take(&mut batch) }).await;
+                bytes = 0;
+            }
+        }
+
+        send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
+        Ok(())
     }
 
     /// Sends the rows between the position and the scan's bound, and advances the position with each batch.
@@ -305,14 +368,15 @@ impl Input {
                 bytes = 0;
             }
 
+            if let Some(recent) = &mut self.recent {
+                recent.insert(place.clone());
+            }
+
             last_place = place;
             rows_at_place = if is_boundary { 1 } else { rows_at_place + 1 };
             if rows_at_place > rows_to_skip || last_place != resumed_place {
                 bytes += decoder.size(&row);
-                match decoder.decode(&row, settings) {
-                    Ok(value) => batch.records.push(Record::new(Arc::clone(&self.topic), Data::NULL, value)),
-                    Err(error) => batch.unreadable.push(self.locate(error, settings)),
-                }
+                self.add_record(&row, decoder, settings, &mut batch);
             }
         }
 
@@ -323,6 +387,13 @@ impl Input {
             send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
         }
         Ok(())
+    }
+
+    fn add_record(&self, row: &Row, decoder: &Decoder, settings: &Settings, batch: &mut SourceBatch) {
+        match decoder.decode(row, settings) {
+            Ok(value) => batch.records.push(Record::new(Arc::clone(&self.topic), Data::NULL, value)),
+            Err(error) => batch.unreadable.push(self.locate(error, settings)),
+        }
     }
 
     /// A table that is created again, or whose sequence is restarted, has new rows below the position.
@@ -345,7 +416,11 @@ impl Input {
     }
 
     fn offset(&self) -> SourceOffset {
-        SourceOffset { partition: self.partition.clone(), offset: Some(self.position.to_offset()) }
+        let mut offset = self.position.to_offset();
+        if let Some(recent) = &self.recent {
+            recent.store(&self.position, &mut offset);
+        }
+        SourceOffset { partition: self.partition.clone(), offset: Some(offset) }
     }
 
     fn locate(&self, error: Error, settings: &Settings) -> Error {
@@ -356,25 +431,20 @@ impl Input {
     }
 }
 
-/// Whether the server lists open transactions at all. It warns if the list is missing or incomplete.
-async fn can_await_transactions(connection: &mut Connection, context: &Context) -> Result<bool> {
-    if horizon::is_standby(connection).await? {
-        let problem = Error::config("rows that commit late can be lost, since a standby does not see all transactions")
-            .with_remedy("For exactly-once delivery, read from the primary.");
-        let support = context.config.properties().get("exactly.once.support");
-        if support.is_some_and(|support| support.trim().eq_ignore_ascii_case("required")) {
-            return Err(problem);
-        }
-        context.warnings.raise(WarningKind::WeakDelivery, TRANSACTIONS, problem);
+/// The connector's delivery is known from its keys alone, and is weaker on a standby.
+async fn check_delivery(connection: &mut Connection, context: &Context) -> Result<()> {
+    if !horizon::is_standby(connection).await? {
+        return Ok(());
     }
 
-    let is_visible = horizon::is_visible(connection).await?;
-    if !is_visible {
-        let message = "the rows of a slow statement can be lost, and each poll takes two queries. Grant PROCESS to the \
-            user, so that it sees running statements.";
-        context.warnings.raise(WarningKind::WeakDelivery, TRANSACTIONS, message);
+    let problem = Error::config("a restart can repeat rows, since a standby does not see all transactions")
+        .with_remedy("For exactly-once delivery, read from the primary.");
+    let support = context.config.properties().get("exactly.once.support");
+    if support.is_some_and(|support| support.trim().eq_ignore_ascii_case("required")) {
+        return Err(problem);
     }
-    Ok(is_visible)
+    context.warnings.raise(WarningKind::WeakDelivery, TRANSACTIONS, problem);
+    Ok(())
 }
 
 fn start(offset: Option<&Object>, initial: &Position) -> Result<Position> {

@@ -17,6 +17,18 @@ const WRITING_WORDS: [&str; 7] = ["call", "insert", "into", "load", "replace", "
 /// How much of a statement the server shows at least.
 const SHOWN_BYTES: usize = 100;
 
+/// Whether the server applies another one's changes, or is read-only like a replica whose threads are stopped.
+pub async fn is_replica(connection: &mut Connection) -> Result<bool> {
+    let query = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('read_only', 'innodb_read_only') AND Value <> 'OFF'";
+    if !connection.query(query).await?.is_empty() {
+        return Ok(true);
+    }
+
+    // It has User at 1 and Command at 4. MariaDB shows InnoDB's own threads as daemons of that user.
+    let threads = connection.query("SHOW PROCESSLIST").await?;
+    Ok(threads.iter().any(|thread| thread.text(1) == Some("system user") && thread.text(4) != Some("Daemon")))
+}
+
 /// The names of the running statements that may write.
 pub async fn writing_statements(connection: &mut Connection) -> Result<BTreeSet<String>> {
     let running = statements(connection, Duration::ZERO).await?;
