@@ -4,10 +4,11 @@ import json
 import signal
 import subprocess
 
+import psycopg
 from capture import Capture, on_postgres18
 from harness import wait_for
 from migrations import QUICK
-from servers import Postgres, Standby
+from servers import Postgres, Standby, consume
 
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)"
 PUBLICATION = "CREATE PUBLICATION dbz_publication FOR ALL TABLES"
@@ -151,6 +152,30 @@ def a_lost_slot_is_repaired(it: Capture) -> None:
     it.expect_warnings("lost_input", {"debezium"})
 
 
+def a_new_slot_knows_the_migrations_that_were_lost(it: Capture) -> None:
+    """Its first change has neither the columns that the history had, nor those that the catalog has by then."""
+    it.sql(f"{TABLE}; ALTER TABLE t ADD m int")
+    it.start(QUICK)
+    it.expect_copy("t")
+    it.stop()
+    it.sql("SELECT pg_drop_replication_slot('debezium')")
+    it.sql("ALTER TABLE t DROP n, ADD n text")
+
+    with psycopg.connect(it.database.uri) as application:
+        application.execute("SELECT txid_current()")
+        it.resume()
+        wait_for("the slot", lambda: it.sql("SELECT 1 FROM pg_replication_slots"))
+        it.worker.pause()
+    wait_for("its position", lambda: it.sql("SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL"))
+    it.sql("INSERT INTO t VALUES (3, 0, 'new'); ALTER TABLE t DROP m")
+    it.worker.resume()
+    it.expect_copy("t")
+
+    [insert] = [message for message in consume(it.bootstrap, "db.public.t") if b'"op":"c"' in (message.value() or b"")]
+    columns = json.loads(dict(insert.headers() or {}).get("__highwater.columns", "{}"))
+    assert columns.get("ids") == {"id": 1, "m": 3, "n": 4}, columns
+
+
 @on_postgres18
 def a_slot_that_was_idle_for_too_long_is_repaired(it: Capture) -> None:
     def is_invalidated() -> list[tuple]:
@@ -229,6 +254,7 @@ def a_dropped_publication_is_repaired_where_the_server_only_warns(it: Capture) -
 CHECKS = [a_switchover_is_followed_without_a_snapshot, a_failover_to_a_lagging_standby_is_repaired,
           a_failover_without_the_slot_is_repaired, a_server_that_is_set_back_is_repaired,
           a_crash_that_sets_the_slot_back_needs_no_repair, a_lost_slot_is_repaired,
+          a_new_slot_knows_the_migrations_that_were_lost,
           a_slot_that_was_idle_for_too_long_is_repaired, a_connector_that_reads_no_rows_stops_at_a_lost_slot,
           another_system_needs_consent, a_dropped_publication_is_repaired,
           a_dropped_publication_is_repaired_where_the_server_only_warns]

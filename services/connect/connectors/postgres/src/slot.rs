@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::connection::{Connection, Input, application_name};
 use crate::pgoutput::{Lsn, status_update};
 use crate::settings::Settings;
+use crate::shape::Shape;
 
 /// The longest time between status updates. The session's `wal_sender_timeout` is a minute.
 const STATUS_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -82,11 +83,17 @@ impl Slot {
             .with_remedy("Stop that reader, or give each connector its own slot.name."))
     }
 
-    /// Creates the slot unless it is usable, and returns its position. That waits for all running transactions.
-    pub async fn ensure(self, connection: &mut Connection, settings: &Settings) -> Result<Lsn> {
+    /// Creates the slot unless it is usable, which waits for all running transactions. Returns its position and, if it
+    /// is new, the shapes that `tables` have there.
+    pub async fn ensure(
+        self,
+        tables: &[u32],
+        connection: &mut Connection,
+        settings: &Settings,
+    ) -> Result<(Lsn, Vec<Shape>)> {
         let name = &settings.slot;
         match self {
-            Self::Confirmed(lsn) => return Ok(lsn),
+            Self::Confirmed(lsn) => return Ok((lsn, Vec::new())),
             Self::Invalidated => {
                 connection.query(&format!("SELECT pg_drop_replication_slot('{name}')")).await?;
             }
@@ -94,9 +101,13 @@ impl Slot {
         }
 
         let has_failover = settings.config.boolean("slot.failover") && connection.version >= 17;
-        let options = if has_failover { "(SNAPSHOT 'nothing', FAILOVER)" } else { "NOEXPORT_SNAPSHOT" };
+        let options = if has_failover { "(SNAPSHOT 'use', FAILOVER)" } else { "USE_SNAPSHOT" };
         let command = format!("CREATE_REPLICATION_SLOT \"{name}\" LOGICAL pgoutput {options}");
-        connection.query_patiently(&command).await?.first().map_or(Ok(Lsn(0)), |row| row.parse(1))
+        connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ").await?;
+        let position = connection.query_patiently(&command).await?.first().map_or(Ok(Lsn(0)), |row| row.parse(1))?;
+        let shapes = Shape::read(connection, settings, tables.iter().copied()).await?;
+        connection.query("COMMIT").await?;
+        Ok((position, shapes))
     }
 }
 

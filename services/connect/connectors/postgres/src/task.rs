@@ -528,19 +528,32 @@ impl Shared {
             survey::check_tables(self).await?;
         }
 
-        let settings = &self.settings;
-        let message = "The new slot waits for all open transactions to end. Look for an old one in pg_stat_activity.";
-        let created = slot.ensure(&mut replication, settings);
-        let confirmed = warn_while_stalled(&self.context.warnings, &settings.slot, message, created).await?;
+        let has_same_tables = interruption.is_some_and(|interruption| !interruption.is_other_system);
+        let confirmed = self.ensure_slot(slot, has_same_tables, &mut replication).await?;
         offset.resume = offset.resume.max(confirmed);
 
         let first = Landmark { lsn: offset.resume, commit_us: None, server_start_us };
         offset.landmark = Some(Landmark { server_start_us, ..offset.landmark.unwrap_or(first) });
 
         let names = &self.publications.names;
-        let replication = Replication::start(replication, settings, names, offset.resume, confirmed).await?;
+        let replication = Replication::start(replication, &self.settings, names, offset.resume, confirmed).await?;
         let stream = Stream::new(replication, &offset);
         Ok((offset, stream, problems))
+    }
+
+    /// Returns the slot's position. The migrations that were lost with an earlier slot are added to the history, or the
+    /// first changes could be taken for those of other columns.
+    async fn ensure_slot(&mut self, slot: Slot, has_same_tables: bool, replication: &mut Connection) -> Result<Lsn> {
+        let Self { context, settings, history, .. } = self;
+        let tables: Vec<_> = history.shapes().map(|shape| shape.oid).filter(|_| has_same_tables).collect();
+        let message = "The new slot waits for all open transactions to end. Look for an old one in pg_stat_activity.";
+        let created = slot.ensure(&tables, replication, settings);
+        let (position, shapes) = warn_while_stalled(&context.warnings, &settings.slot, message, created).await?;
+
+        for shape in shapes.into_iter().filter(|shape| settings.common.captures(&shape.schema, &shape.name)) {
+            history.observe(shape, position, None, &settings.common.columns);
+        }
+        Ok(position)
     }
 
     /// Checks that a server that has restarted still has the history of the offset.
