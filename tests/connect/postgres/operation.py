@@ -144,6 +144,6 @@ def restarts_back_off_at_a_row_that_always_fails(it):
 
 
 CHECKS = [bad_input_names_its_cause_and_remedy, a_server_that_goes_away_loses_nothing,
-          the_slot_advances_while_the_tables_are_idle,
-          no_publication_breaks_the_applications_updates, a_captured_table_may_be_unlogged_for_a_while, names_stay_names,
+          the_slot_advances_while_the_tables_are_idle, no_publication_breaks_the_applications_updates,
+          a_captured_table_may_be_unlogged_for_a_while, names_stay_names,
           a_large_transaction_resumes_where_it_was_killed, restarts_back_off_at_a_row_that_always_fails]
