@@ -12,7 +12,6 @@ REKEY = "ALTER TABLE {0} DROP CONSTRAINT {0}_pkey; %s; ALTER TABLE {0} ADD PRIMA
 # Each table's migration, as a list of transactions. Tables whose names start with `p_` are partitioned.
 LOGGED = {
     "widened": ["ALTER TABLE {0} ALTER n TYPE bigint"],
-    "replaced": ["ALTER TABLE {0} DROP note, ADD note text"],
     "rekeyed": [REKEY % "SELECT 1"],
     "vacuumed": ["VACUUM FULL {0}"],
     "p_extended": ["CREATE TABLE {0}_2 PARTITION OF {0} DEFAULT", "INSERT INTO {0} VALUES (2, 2)"],
@@ -20,6 +19,7 @@ LOGGED = {
     "p_rekeyed": [REKEY % "SELECT 1"],
 }
 UNLOGGED = {
+    "replaced": ["ALTER TABLE {0} DROP note, ADD note text"],
     "filled": ["ALTER TABLE {0} ADD more int DEFAULT 7"],
     "recomputed": ["ALTER TABLE {0} ALTER n TYPE int USING n + 1"],
     "converted": ["ALTER TABLE {0} ALTER n TYPE text"],
