@@ -2,11 +2,13 @@
 
 import json
 import signal
+import subprocess
 
+import psycopg
 from capture import Capture, on_postgres18
 from harness import wait_for
 from migrations import QUICK
-from servers import Postgres, Standby
+from servers import Postgres, Standby, consume
 
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0), (2, 0)"
 PUBLICATION = "CREATE PUBLICATION dbz_publication FOR ALL TABLES"
@@ -84,6 +86,55 @@ def a_failover_without_the_slot_is_repaired(it: Capture) -> None:
     fail_over_with_loss(it, start_with_standby(it))
 
 
+def a_server_that_is_set_back_is_repaired(it: Capture) -> None:
+    """It keeps its timeline, and writes past the offset before the connector returns."""
+    def restart(command: str) -> None:
+        shut_down(it.database)
+        subprocess.run(command, shell=True, cwd=it.database.dir, check=True)
+        it.database.start()
+
+    it.sql(TABLE)
+    it.start(QUICK)
+    it.expect_copy("t")
+
+    # First the stream has had a transaction that the server loses, and then it has passed only idle time.
+    for round_number, lost in enumerate(["DELETE FROM t WHERE id = 1", "SELECT pg_switch_wal()"]):
+        earlier = len(it.notices())
+        restart("cp -a data copy")
+        it.sql(lost)
+        [(end,)] = it.sql("SELECT pg_current_wal_lsn()")
+        query = f"SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= '{end}'"
+        wait_for("confirmation", lambda query=query: it.sql(query))
+        assert len(it.notices()) == earlier, "a restart alone needs no repair"
+
+        it.stop()
+        restart("rm -r data && mv copy data")
+        it.sql("INSERT INTO t VALUES (%s, 0)", [10 + round_number])
+        for _ in range(2):
+            it.sql("SELECT pg_switch_wal(); CREATE TEMPORARY TABLE filler ()")
+        it.resume()
+        it.expect_copy("t")
+        wait_for("the repair", lambda earlier=earlier: len(it.notices()) > earlier)
+
+
+def a_crash_that_sets_the_slot_back_needs_no_repair(it: Capture) -> None:
+    it.sql(TABLE)
+    it.start(QUICK)
+    expected = [("r", 1), ("r", 2)]
+    it.expect("t", expected)
+
+    for row in 3, 4:
+        it.sql("INSERT INTO t VALUES (%s, 0)", [row])
+        expected.append(("c", row))
+        it.expect("t", expected)
+        it.database.kill()
+        it.database.start()
+        it.wait_for_streams()
+    it.sql("DELETE FROM t WHERE id = 1")
+    it.expect("t", [*expected, ("d", 1)])
+    it.expect_warnings("lost_input", set())
+
+
 def a_lost_slot_is_repaired(it: Capture) -> None:
     it.sql(f"{TABLE}; {PUBLICATION}")
     it.start(QUICK)
@@ -99,6 +150,30 @@ def a_lost_slot_is_repaired(it: Capture) -> None:
         it.expect_copy("t")
         it.expect_copy(table)
     it.expect_warnings("lost_input", {"debezium"})
+
+
+def a_new_slot_knows_the_migrations_that_were_lost(it: Capture) -> None:
+    """Its first change has neither the columns that the history had, nor those that the catalog has by then."""
+    it.sql(f"{TABLE}; ALTER TABLE t ADD m int")
+    it.start(QUICK)
+    it.expect_copy("t")
+    it.stop()
+    it.sql("SELECT pg_drop_replication_slot('debezium')")
+    it.sql("ALTER TABLE t DROP n, ADD n text")
+
+    with psycopg.connect(it.database.uri) as application:
+        application.execute("SELECT txid_current()")
+        it.resume()
+        wait_for("the slot", lambda: it.sql("SELECT 1 FROM pg_replication_slots"))
+        it.worker.pause()
+    wait_for("its position", lambda: it.sql("SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL"))
+    it.sql("INSERT INTO t VALUES (3, 0, 'new'); ALTER TABLE t DROP m")
+    it.worker.resume()
+    it.expect_copy("t")
+
+    [insert] = [message for message in consume(it.bootstrap, "db.public.t") if b'"op":"c"' in (message.value() or b"")]
+    columns = json.loads(dict(insert.headers() or {}).get("__highwater.columns", "{}"))
+    assert columns.get("ids") == {"id": 1, "m": 3, "n": 4}, columns
 
 
 @on_postgres18
@@ -177,7 +252,9 @@ def a_dropped_publication_is_repaired_where_the_server_only_warns(it: Capture) -
 
 
 CHECKS = [a_switchover_is_followed_without_a_snapshot, a_failover_to_a_lagging_standby_is_repaired,
-          a_failover_without_the_slot_is_repaired, a_lost_slot_is_repaired,
+          a_failover_without_the_slot_is_repaired, a_server_that_is_set_back_is_repaired,
+          a_crash_that_sets_the_slot_back_needs_no_repair, a_lost_slot_is_repaired,
+          a_new_slot_knows_the_migrations_that_were_lost,
           a_slot_that_was_idle_for_too_long_is_repaired, a_connector_that_reads_no_rows_stops_at_a_lost_slot,
           another_system_needs_consent, a_dropped_publication_is_repaired,
           a_dropped_publication_is_repaired_where_the_server_only_warns]

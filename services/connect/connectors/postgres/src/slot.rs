@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::connection::{Connection, Input, application_name};
 use crate::pgoutput::{Lsn, status_update};
 use crate::settings::Settings;
+use crate::shape::Shape;
 
 /// The longest time between status updates. The session's `wal_sender_timeout` is a minute.
 const STATUS_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -82,11 +83,17 @@ impl Slot {
             .with_remedy("Stop that reader, or give each connector its own slot.name."))
     }
 
-    /// Creates the slot unless it is usable, and returns its position. That waits for all running transactions.
-    pub async fn ensure(self, connection: &mut Connection, settings: &Settings) -> Result<Lsn> {
+    /// Creates the slot unless it is usable, which waits for all running transactions. Returns its position and, if it
+    /// is new, the shapes that `tables` have there.
+    pub async fn ensure(
+        self,
+        tables: &[u32],
+        connection: &mut Connection,
+        settings: &Settings,
+    ) -> Result<(Lsn, Vec<Shape>)> {
         let name = &settings.slot;
         match self {
-            Self::Confirmed(lsn) => return Ok(lsn),
+            Self::Confirmed(lsn) => return Ok((lsn, Vec::new())),
             Self::Invalidated => {
                 connection.query(&format!("SELECT pg_drop_replication_slot('{name}')")).await?;
             }
@@ -94,19 +101,24 @@ impl Slot {
         }
 
         let has_failover = settings.config.boolean("slot.failover") && connection.version >= 17;
-        let options = if has_failover { "(SNAPSHOT 'nothing', FAILOVER)" } else { "NOEXPORT_SNAPSHOT" };
+        let options = if has_failover { "(SNAPSHOT 'use', FAILOVER)" } else { "USE_SNAPSHOT" };
         let command = format!("CREATE_REPLICATION_SLOT \"{name}\" LOGICAL pgoutput {options}");
-        connection.query_patiently(&command).await?.first().map_or(Ok(Lsn(0)), |row| row.parse(1))
+        connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ").await?;
+        let position = connection.query_patiently(&command).await?.first().map_or(Ok(Lsn(0)), |row| row.parse(1))?;
+        let shapes = Shape::read(connection, settings, tables.iter().copied()).await?;
+        connection.query("COMMIT").await?;
+        Ok((position, shapes))
     }
 }
 
 impl Replication {
-    /// Starts the stream at `resume`, which must be committed or the slot's own position.
+    /// Starts the stream at `resume`, and leaves the slot at its position `confirmed`.
     pub async fn start(
         mut connection: Connection,
         settings: &Settings,
         publications: &[String],
         resume: Lsn,
+        confirmed: Lsn,
     ) -> Result<Self> {
         let names = publications.iter().map(|name| quote(name)).collect::<Vec<_>>().join(",").replace('\'', "''");
         let messages = if connection.version >= 14 { ", messages 'true'" } else { "" };
@@ -118,7 +130,7 @@ impl Replication {
         while connection.input.next().await?.0 != b'W' {}
 
         let Connection { input, output, .. } = connection;
-        let (confirmed, latest) = watch::channel(resume);
+        let (confirmed, latest) = watch::channel(confirmed);
         let interval = settings.status_interval.min(STATUS_INTERVAL_MAX);
         tokio::spawn(send_status_updates(output, latest, interval));
         Ok(Self { input, confirmed })
@@ -126,7 +138,7 @@ impl Replication {
 
     /// Lets the server discard the WAL before `lsn`.
     pub fn confirm(&self, lsn: Lsn) {
-        self.confirmed.send_replace(lsn);
+        self.confirmed.send_modify(|confirmed| *confirmed = lsn.max(*confirmed));
     }
 
     /// Repeats the last confirmation.
