@@ -55,13 +55,22 @@ pub fn judge_encryption(options: &Options, brokers: &[Broker], rng: &Stream, ora
 
             // A stray directory, as on an old copy of a disk, is never recovered, and so keeps its padding.
             let is_stray = newest.partition(id).is_some_and(|row| !row.replicas.contains(&BrokerId(index as i32 + 1)));
-            let is_empty = |finding: &Finding| finding.bytes == 0 || is_stray && is_padding(&mut disk, finding);
+            let is_empty = |finding: &Finding| {
+                finding.bytes == 0 || (is_stray || is_truncated(broker, finding)) && is_padding(&mut disk, finding)
+            };
             let is_encrypted = found
                 .as_ref()
                 .is_ok_and(|found| found.encrypted == found.batches && found.findings.iter().all(is_empty));
             oracle.require(is_encrypted, "SealedAtRest", || format!("{dir} of broker {}: {found:?}", index + 1));
         }
     }
+}
+
+/// Whether a file ends at a finding in the page cache. If the process that has truncated it has died before its sync,
+/// that becomes durable only with the log's next write.
+fn is_truncated(broker: &Broker, finding: &Finding) -> bool {
+    let bytes = read_file(&mut broker.disk.clone(), &finding.file, finding.position + finding.bytes).ok().flatten();
+    bytes.is_some_and(|bytes| bytes.len() as u64 == finding.position)
 }
 
 /// Whether a file has only zeros from a finding on.
