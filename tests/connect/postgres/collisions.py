@@ -25,7 +25,7 @@ def a_truncation_spares_the_rows_of_another_connector(it):
     wait_for("the truncation", lambda: len(it.events("a_b")) == 3)
     doubt = "another connector writes to the topic"
     assert json.loads(consume(it.bootstrap, "__connect-repairs")[-1].value())["doubt"] == doubt
-    assert ("__highwater.doubt", doubt.encode()) in consume(it.bootstrap, "db.public.a_b")[-1].headers()
+    assert ("__highwater.doubt", b"true") in consume(it.bootstrap, "db.public.a_b")[-1].headers()
 
 
 CHECKS = [colliding_names_raise_warnings, a_truncation_spares_the_rows_of_another_connector]

@@ -29,8 +29,6 @@ use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, S
 pub const TOPIC: &str = "__connect-repairs";
 /// The header of a truncation that a notice follows, so that dropping it leaves no copy wrong.
 pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
-/// The header of an announced truncation whose notice has a doubt, so that it must not simply empty a copy.
-const DOUBT_HEADER: &str = "__highwater.doubt";
 /// The field of the source partition in which the worker keeps the offsets of a topic's last repair.
 const PARTITION_FIELD: &str = "repair_of";
 
@@ -145,11 +143,9 @@ pub fn is_announced(record: &Record) -> bool {
     record.headers.iter().any(|header| header.key == ANNOUNCED_HEADER)
 }
 
-/// Passes the doubt of a notice on to the next record of its topic, if that is an announced truncation.
-pub fn add_doubt(record: &mut Record, doubt: String) {
-    if is_announced(record) {
-        record.headers.push(Header { key: DOUBT_HEADER.to_owned(), data: Data::schemaless(Value::String(doubt)) });
-    }
+/// The header of an announced truncation whose topic may have other tables' rows, so that it must not empty a copy.
+pub fn doubt_header() -> Header {
+    Header { key: "__highwater.doubt".to_owned(), data: Data::schemaless(Value::String("true".to_owned())) }
 }
 
 /// The source partition in which the worker keeps the offsets of a topic's last repair.

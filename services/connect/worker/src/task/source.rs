@@ -222,7 +222,7 @@ impl Writer<'_> {
             }
     }
 
-    async fn write(&mut self, batch: SourceBatch, steps: Vec<Step>) -> Result<()> {
+    async fn write(&mut self, mut batch: SourceBatch, steps: Vec<Step>) -> Result<()> {
         self.run.note(|progress| progress.set_lag(batch.lag));
         self.open.is_partial = batch.is_partial;
         if batch.records.is_empty() && batch.offsets.is_empty() && steps.is_empty() {
@@ -230,22 +230,32 @@ impl Writer<'_> {
         }
         self.open.since.get_or_insert(self.run.host.now().mono);
 
-        let mut records = batch.records.into_iter().peekable();
+        self.mark_shared_truncations(&mut batch.records, &steps).await?;
+        let mut records = batch.records.into_iter();
         let mut written = 0;
         for step in steps {
             self.write_records(records.by_ref().take(step.position.saturating_sub(written))).await?;
             written = written.max(step.position);
-
-            let topic = Arc::clone(&step.topic);
-            if let Some(doubt) = self.write_repair_step(step).await?
-                && let Some(truncation) = records.peek_mut().filter(|next| next.topic == topic)
-            {
-                repair::add_doubt(truncation, doubt);
-            }
+            self.write_repair_step(step).await?;
         }
         self.write_records(records).await?;
 
         self.open.offsets.extend(batch.offsets.into_iter().map(|position| (position.partition, position.offset)));
+        Ok(())
+    }
+
+    /// A truncation must not empty a copy of a topic that has other tables' rows too. Its notice then decides.
+    async fn mark_shared_truncations(&mut self, records: &mut [Record], steps: &[Step]) -> Result<()> {
+        for truncation in records.iter_mut().filter(|record| repair::is_announced(record)) {
+            let mut ends = steps.iter().filter(|step| step.topic == truncation.topic).flat_map(|step| &step.end);
+            let topic = self.pipeline.route(Arc::clone(&truncation.topic))?.topic;
+            if ends.any(|end| end.doubt.is_some())
+                || self.pipeline.has_router()
+                || self.has_other_writer(&topic).await?
+            {
+                truncation.headers.push(repair::doubt_header());
+            }
+        }
         Ok(())
     }
 
@@ -274,8 +284,7 @@ impl Writer<'_> {
         self.send(portion).await
     }
 
-    /// Returns the doubt of the notice that it has written, if there is one.
-    async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<Option<String>> {
+    async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<()> {
         // The topic's end has to be past all earlier records.
         self.wait_for_acknowledgements(0).await?;
         let partition = repair::partition_of(&topic);
@@ -284,26 +293,27 @@ impl Writer<'_> {
             let offset = Begin::find(self.admin()?, &topic).await?.print();
             self.stored.offsets.insert(partition.clone(), offset.clone());
             self.open.offsets.insert(partition, Some(offset));
-            return Ok(None);
+            return Ok(());
         };
 
         let begin = self.stored.offsets.get(&partition).and_then(Begin::parse).ok_or_else(|| {
             Error::config(format_args!("the offset {partition} is missing or invalid"))
                 .with_remedy("Cancel the repair with `highwater connect snapshot --stop`, and request it again.")
         })?;
-        let doubt = provenance.doubt.or(self.doubt_about(&topic).await?);
-        provenance.doubt = doubt.clone();
-        self.announce_repair(&topic, begin, provenance).await?;
-        Ok(doubt)
+        provenance.doubt = provenance.doubt.or(self.doubt_about(&topic).await?);
+        self.announce_repair(&topic, begin, provenance).await
+    }
+
+    async fn has_other_writer(&self, topic: &Arc<str>) -> Result<bool> {
+        let (reply, answer) = oneshot::channel();
+        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
+        answer.await.map_err(Error::failed)
     }
 
     /// Why a topic may have wanted rows that a repair does not write again.
     async fn doubt_about(&self, topic: &Arc<str>) -> Result<Option<String>> {
-        let (reply, has_other_writer) = oneshot::channel();
-        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
-
         let doubts = [
-            (has_other_writer.await.map_err(Error::failed)?, "another connector writes to the topic"),
+            (self.has_other_writer(topic).await?, "another connector writes to the topic"),
             (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
             (self.pipeline.has_filter(), "a filter of the source may drop rows"),
             (tolerates_errors(&self.run.recipe.common), "errors.tolerance lets the source skip rows"),
