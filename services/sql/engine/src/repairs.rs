@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 
 use highwater_client_machine::Position;
 use highwater_sql_syntax::{ErrorKind, Result, fail};
@@ -22,14 +23,18 @@ pub(crate) const NOTICES_TOPIC: &str = "__connect-repairs";
 pub(crate) const DELETE_PROPERTY: &str = "DELETE_STALE_ROWS";
 /// How long a denied read is not repeated, since the brokers audit each.
 const DENIED_MS: i64 = 60_000;
+/// The notices that are kept of a topic. Each deletes what the earlier ones do, so these only decide when a row goes.
+const NOTICES_MAX: usize = 256;
 
 /// The notices that a process has read.
 #[derive(Default)]
 pub struct Repairs {
-    /// By topic: its last notice, after the one before it for readers that have yet to reach the last.
+    /// By topic, the oldest first. A reader of a backlog applies each at its place.
     notices: Mutex<BTreeMap<String, Vec<Notice>>>,
     /// Whether the last read has lacked the permission.
     is_denied: AtomicBool,
+    /// Whether persistent queries must wait for the next read.
+    is_outdated: AtomicBool,
     /// Locked during a read.
     cursor: Mutex<Cursor>,
 }
@@ -43,6 +48,9 @@ struct Notice {
     ends: Vec<i64>,
     /// Why a row that was not sent again may still be wanted.
     doubt: Option<String>,
+    /// That of its record.
+    #[serde(skip)]
+    timestamp: i64,
 }
 
 /// How far the notices are read.
@@ -63,6 +71,7 @@ impl Repairs {
         let now_ms = platform.services().environment.now_ms();
         let mut cursor = lock(&self.cursor);
         if now_ms < cursor.denied_until_ms {
+            self.is_outdated.store(false, Ordering::Release);
             return Ok(());
         }
 
@@ -74,7 +83,21 @@ impl Repairs {
             }
             Err(error) => return Err(error),
         }
+        self.is_outdated.store(false, Ordering::Release);
         Ok(())
+    }
+
+    /// Lets persistent queries wait for the next [`refresh`](Self::refresh).
+    pub fn expire(&self) {
+        self.is_outdated.store(true, Ordering::Release);
+    }
+
+    /// What a persistent query needs before its next record: [`find`](Self::find), or the reason to stop.
+    pub(crate) fn poll(&self, table: &Source, position: SourcePosition) -> Poll<Result<Option<Repair>, String>> {
+        if self.is_outdated.load(Ordering::Acquire) {
+            return Poll::Pending;
+        }
+        Poll::Ready(self.check_readable(table).map(|()| self.find(table, position)).map_err(|error| error.message))
     }
 
     /// Fails if a table needs the notices, and they are denied. Its own topic does not show that a repair has ended.
@@ -94,20 +117,26 @@ impl Repairs {
     pub(crate) fn find(&self, table: &Source, position: SourcePosition) -> Option<Repair> {
         let partition = usize::try_from(position.partition).ok()?;
         let is_passed = |notice: &&Notice| {
-            notice.topic_id.parse().is_ok_and(|id: Uuid| id.0 == position.topic_id)
-                && notice.ends.get(partition).is_some_and(|end| *end <= position.next_offset)
+            notice.ends.get(partition).is_some_and(|end| *end <= position.next_offset)
+                && notice.topic_id.parse().is_ok_and(|id: Uuid| id.0 == position.topic_id)
         };
+        let begin_of = |notice: &Notice| notice.begins.get(partition).copied().unwrap_or(0);
 
         let notices = lock(&self.notices);
-        let notice = notices.get(&table.topic)?.iter().rfind(is_passed)?;
-        let begin = notice.begins.get(partition).copied().unwrap_or(0);
+        let mut passed = notices.get(&table.topic)?.iter().rev().filter(is_passed);
+        let notice = passed.next()?;
+        let begin = begin_of(notice);
+
+        // The first with this begin has deleted the rows. A notice's time is no value of a `TIMESTAMP` column.
+        let first = passed.take_while(|earlier| begin_of(earlier) == begin).last().unwrap_or(notice);
+        let time = if table.timestamp.is_none() { first.timestamp } else { 0 };
 
         let objection = match table.deletes_stale_rows {
             Some(false) => return None,
             Some(true) => None,
             None => notice.doubt.as_ref().map(|doubt| objection(table, doubt)),
         };
-        Some(Repair { id: notice.id, begin, objection })
+        Some(Repair { id: notice.id, begin, time, objection })
     }
 
     /// The ids of a topic's last repairs.
@@ -122,8 +151,8 @@ impl Repairs {
 
         let mut notices = lock(&self.notices);
         let own = notices.entry(topic.to_owned()).or_default();
-        own.push(notice);
-        own.drain(..own.len().saturating_sub(2));
+        own.push(Notice { timestamp: record.timestamp, ..notice });
+        own.drain(..own.len().saturating_sub(NOTICES_MAX));
     }
 
     fn read(&self, platform: &dyn Platform, cursor: &mut Cursor) -> Result<()> {
@@ -161,7 +190,8 @@ impl Repairs {
 fn objection(table: &Source, doubt: &str) -> String {
     format!(
         "a repair of {} has not sent some of its rows again, but {doubt:.200}. Declare {} again with \
-         {DELETE_PROPERTY}=true to delete them, or false to keep them",
+         {DELETE_PROPERTY}=true to delete them, or false to keep them. If only some are wanted, delete them, and then \
+         take a snapshot of their tables",
         table.topic, table.name
     )
 }

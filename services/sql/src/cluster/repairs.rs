@@ -22,13 +22,19 @@ pub(super) fn watch(
 ) -> std::io::Result<()> {
     let context = Arc::clone(context);
     let log = log.clone();
+    context.services.repairs.expire();
 
     let keep_reading = move || {
         let brokers = Brokers::new(&context, Arc::new(Local::default()), context.own.clone());
         let mut has_failed = false;
         while !*stop.borrow() {
             let is_needed = catalog.borrow().as_ref().is_some_and(|catalog| catalog.has_captured_tables());
-            let outcome = if is_needed { context.services.repairs.refresh(&brokers) } else { Ok(()) };
+            let outcome = if is_needed {
+                context.services.repairs.refresh(&brokers)
+            } else {
+                context.services.repairs.expire();
+                Ok(())
+            };
 
             if !has_failed && let Err(error) = &outcome {
                 warn!(log, "cannot read the repairs of captured tables: {}", one_line(&error.message));

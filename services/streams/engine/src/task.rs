@@ -66,6 +66,8 @@ pub(crate) struct Task {
     unfinished_tick: Option<i64>,
     /// Whether an operator may have windows left to close.
     has_backlog: bool,
+    /// Whether one of its inputs is a captured table.
+    follows_repairs: bool,
     sweep: Option<Sweep>,
     /// Since when it has waited for an input that is at its end.
     waiting_since: Option<Instant>,
@@ -108,6 +110,10 @@ impl Task {
             are_placements_compared: false,
             unfinished_tick: None,
             has_backlog: true,
+            follows_repairs: part
+                .nodes
+                .iter()
+                .any(|node| graph.nodes[*node].source.as_ref().is_some_and(|source| source.find_repair.is_some())),
             sweep: None,
             waiting_since: None,
             active_at: now.mono,
@@ -308,6 +314,9 @@ impl Task {
         match self.choose(cx.shared, cx.state, now)? {
             Choice::Record(chosen) if self.would_overtake_calls(chosen, cx.shared.graph) => return Ok(false),
             Choice::Record(chosen) if self.stops_before(chosen, cx) => return Ok(false),
+            Choice::Record(chosen) if self.follows_repairs && self.maybe_begin_sweep(cx.shared, Some(chosen))? => {
+                return Ok(self.sweep.is_some());
+            }
             Choice::Tick if !self.calls.is_empty() => return Ok(false),
             // Cached records would be late if time passed them.
             Choice::Tick if !cx.state.caches.is_empty() => self.flush_caches(cx)?,

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::task::Poll;
 
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_serdes::Form;
@@ -105,7 +106,7 @@ type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
 /// Changes the state for a record that has been skipped, after its other effects were undone.
 type SkipHandler = Box<dyn Fn(&mut Context<'_>, &Fetched) -> Result<()> + Send + Sync>;
 /// Returns the last repair whose records precede a position, or the reason to stop.
-type RepairFinder = Box<dyn Fn(SourcePosition) -> Result<Option<Repair>, String> + Send + Sync>;
+type RepairFinder = Box<dyn Fn(SourcePosition) -> Poll<Result<Option<Repair>, String>> + Send + Sync>;
 /// Deletes some stale rows from a key on, and returns the key at which to continue.
 type Sweeper = Box<dyn Fn(&mut Context<'_>, &Repair, Option<&[u8]>) -> Result<Option<Vec<u8>>> + Send + Sync>;
 

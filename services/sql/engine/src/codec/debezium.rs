@@ -96,10 +96,10 @@ impl Event {
 
 impl Truncation {
     pub fn of(record: &RawRecord) -> Self {
-        if has_header(record, "__highwater.replace") {
-            Self::OfReplacement
-        } else if has_header(record, "__highwater.doubt") {
+        if has_header(record, "__highwater.doubt") {
             Self::Doubted
+        } else if has_header(record, "__highwater.replace") {
+            Self::OfReplacement
         } else if has_header(record, "__highwater.announced") {
             Self::Announced
         } else {

@@ -96,7 +96,7 @@ impl PushQuery<'_> {
         let siblings: Vec<_> = partitions.filter(|(_, other)| other.topic == topic).map(|(index, _)| index).collect();
         stale.retain(|key| siblings.iter().all(|other| self.captured.row(*other, key).is_none()));
 
-        let timestamp = self.captured.time_of(index);
+        let timestamp = self.captured.time_of(index).max(repair.time);
         let change = self.scattered_tables.contains(topic).then(|| scattered_change(None, partition, i64::MAX));
         let value = change.map(|row| row.to_bytes().into());
         for key in stale {

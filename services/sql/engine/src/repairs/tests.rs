@@ -142,6 +142,33 @@ fn a_doubt_stops_the_queries_at_a_stale_row_until_the_table_decides() {
     }
 }
 
+/// On a backlog, the deletions followed the table's last event at once, and only the last of the notices counted.
+#[test]
+fn a_join_sees_a_repair_at_its_time() {
+    let mut fixture = Fixture::default();
+    fixture.run(&declaration("").replace("PARTITIONS=2", "PARTITIONS=1"));
+    fixture.run("CREATE STREAM s (k INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+    let notices = NewTopic { name: NOTICES_TOPIC.to_owned(), partitions: 1, replicas: None, configs: Vec::new() };
+    fixture.sandbox.create_topic(&notices).unwrap();
+
+    let send = |topic: &str, timestamp, key: &str, value: serde_json::Value| {
+        let key = Some(key.to_owned().into());
+        let record = RawRecord { timestamp, key, value: Some(value.to_string().into()), ..RawRecord::default() };
+        fixture.sandbox.produce(topic, vec![(0, record)]).unwrap();
+    };
+    for round in 1..=3 {
+        let time = round * 100;
+        let truncation = json!({"id": round, "topic_id": Uuid(0).to_string(), "begins": [round], "ends": [round]});
+        send("T", time, r#"{"id":0}"#, json!({"op": "c", "after": {"n": round}}));
+        send("S", time + 10, "", json!({"k": 0}));
+        send(NOTICES_TOPIC, time + 20, "T", truncation);
+        send("S", time + 30, "", json!({"k": 0}));
+    }
+
+    let join = "SELECT n FROM s LEFT JOIN t ON k = id EMIT CHANGES;";
+    assert_eq!(fixture.rows(join), ["1", "null", "2", "null", "3", "null"]);
+}
+
 /// It emptied a table of one partition, also of another connector's rows.
 #[test]
 fn a_truncation_with_a_doubt_deletes_no_row_unasked() {
@@ -149,7 +176,7 @@ fn a_truncation_with_a_doubt_deletes_no_row_unasked() {
     fixture.run(&(declaration("").replace("PARTITIONS=2", "PARTITIONS=1") + COPY));
     send_row(&fixture, 0, 0);
 
-    let headers = ["__highwater.announced", "__highwater.doubt"].map(|name| (name.to_owned(), None)).to_vec();
+    let headers = ["__highwater.replace", "__highwater.doubt"].map(|name| (name.to_owned(), None)).to_vec();
     let truncation = RawRecord { value: Some(r#"{"op":"t"}"#.into()), headers, ..RawRecord::default() };
     fixture.sandbox.produce("T", vec![(0, truncation)]).unwrap();
     assert_eq!(rows(&mut fixture), ["0|0"]);
@@ -157,11 +184,19 @@ fn a_truncation_with_a_doubt_deletes_no_row_unasked() {
 
 /// A server without the permission only logged that, and kept the rows that a repair had deleted.
 #[test]
-fn a_persistent_query_stops_while_the_notices_are_denied() {
+fn a_persistent_query_waits_for_the_notices_and_stops_while_they_are_denied() {
     let fixture = with_rows(Venue::Interactive);
-    fixture.sandbox.services().repairs.is_denied.store(true, Ordering::Relaxed);
-    announce(&fixture, &json!({"begins": [0, 0], "ends": [0, 0]}));
-    assert!(fixture.sandbox.take_stops()[0].contains("without Read on the topic __connect-repairs"));
+    let table = &fixture.sandbox.catalog().sources["T"];
+    let repairs = Repairs::default();
+    let poll = || repairs.poll(table, SourcePosition { topic_id: 0, partition: 0, next_offset: 0 });
+
+    repairs.expire();
+    assert!(poll().is_pending());
+    repairs.refresh(&fixture.sandbox).unwrap();
+    assert!(matches!(poll(), Poll::Ready(Ok(None))));
+
+    repairs.is_denied.store(true, Ordering::Relaxed);
+    assert!(matches!(poll(), Poll::Ready(Err(reason)) if reason.contains("without Read on the topic")));
 }
 
 #[test]

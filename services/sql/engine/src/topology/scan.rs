@@ -210,10 +210,7 @@ impl Assembly<'_> {
         let is_table = source.kind == SourceKind::Table;
         let repairs = Arc::clone(&self.services.repairs);
         let table = source.clone();
-        let find = move |position| {
-            repairs.check_readable(&table).map_err(|error| error.message)?;
-            Ok(repairs.find(&table, position))
-        };
+        let find = move |position| repairs.poll(&table, position);
 
         if !self.plan.layout.keeps_captured_rows {
             let rows = self.builder.decoded(&source.topic, is_table, move |partition, record| {
@@ -224,9 +221,11 @@ impl Assembly<'_> {
                  {DELETE_PROPERTY}=false",
                 source.topic, source.name
             );
-            rows.follow_repairs(move |position| match find(position)? {
-                Some(repair) if repair.begin > 0 => Err(objection.clone()),
-                _ => Ok(None),
+            rows.follow_repairs(move |position| {
+                find(position).map(|found| match found? {
+                    Some(repair) if repair.begin > 0 => Err(objection.clone()),
+                    _ => Ok(None),
+                })
             });
             return rows;
         }

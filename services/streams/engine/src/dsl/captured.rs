@@ -12,6 +12,8 @@
 //!
 //! Invariant: a task finishes its backlog before it takes another record, so no event meets a half-cleared store.
 
+use std::task::Poll;
+
 use highwater_serdes::{Data, Form, SerdeError};
 use highwater_wire::records::Record as Fetched;
 
@@ -42,6 +44,8 @@ pub struct Repair {
     pub id: i64,
     /// The offset of its first record in one partition.
     pub begin: i64,
+    /// The event time of its deletions, unless a row is newer.
+    pub time: i64,
     /// The error to stop with, instead of deleting a row.
     pub objection: Option<String>,
 }
@@ -68,11 +72,12 @@ struct StoredRow<W> {
 impl<K: Data, V: Clone + 'static> Stream<K, V> {
     /// Lets tasks ask for the last repair whose records they have read. The stream must be a topic's source.
     ///
-    /// An error stops the application. Only with [`apply_captured`](Self::apply_captured) may it return a repair.
+    /// A task takes no record while that is pending, and an error stops the application. Only with
+    /// [`apply_captured`](Self::apply_captured) may it return a repair.
     #[doc(hidden)]
     pub fn follow_repairs(
         &self,
-        find: impl Fn(SourcePosition) -> Result<Option<Repair>, String> + Send + Sync + 'static,
+        find: impl Fn(SourcePosition) -> Poll<Result<Option<Repair>, String>> + Send + Sync + 'static,
     ) {
         self.builder.edit(self.node, |node| {
             node.source.as_mut().expect("events come from a source").find_repair = Some(Box::new(find));
@@ -215,7 +220,7 @@ fn delete_stale<K: Data, W: Data>(
         let (StoredRow::<W> { place: (topic_id, offset), .. }, written_at) = cx.unstamp(store, entry)?;
         if topic_id != cx.shared.layout.short_id(topic) || offset < repair.begin {
             repair.check_consent()?;
-            delete_row::<K, W>(cx, node, store, row_key, written_at.max(cx.stream_time))?;
+            delete_row::<K, W>(cx, node, store, row_key, written_at.max(cx.stream_time).max(repair.time))?;
         }
     }
 
@@ -273,12 +278,37 @@ mod tests {
         assert_eq!(driver.read::<i32, Option<i32>>("out").unwrap(), expected);
     }
 
+    /// The table's task deleted its rows as soon as it had read them, while the stream was still behind.
+    #[test]
+    fn a_repair_waits_for_the_older_records_of_a_stream() {
+        let builder = Builder::new();
+        let events = builder.stream::<i32, i32>("table");
+        events.follow_repairs(|position| {
+            let repair = Repair { id: 1, begin: 1, time: 20, objection: None };
+            Poll::Ready(Ok((position.next_offset >= 1).then_some(repair)))
+        });
+        let decide = |event, _: &dyn Fn() -> _, _, _: &mut _| Ok(CapturedChange::Row(Some(event)));
+        let rows = events.apply_captured::<i32>("rows", decide, |_, _| Ok(None), |row, _| row);
+        rows.merge(&builder.stream::<i32, Option<i32>>("stream")).to("out");
+
+        let mut driver = TestDriver::new(&builder.build().unwrap()).unwrap();
+        driver.pipe("table", 0, 1, 0).unwrap();
+        for time in [10, 30] {
+            driver.pipe("stream", 0, 2, time).unwrap();
+        }
+        let expected = [(Some(1), 0), (Some(2), 10), (None, 20), (Some(2), 30)];
+        assert_eq!(driver.read("out").unwrap(), expected.map(|(row, time)| Record::new(0, row, time)));
+    }
+
     #[test]
     fn a_repair_of_several_steps_deletes_every_stale_row_once() {
         let rows = 2 * CLOSE_MAX as i32 + 5;
         let builder = Builder::new();
         let events = builder.stream::<i32, i32>("in");
-        events.follow_repairs(move |_| Ok(Some(Repair { id: 1, begin: rows.into(), objection: None })));
+        events.follow_repairs(move |position| {
+            let repair = Repair { id: 1, begin: rows.into(), time: 0, objection: None };
+            Poll::Ready(Ok((position.next_offset > i64::from(rows + rows / 2)).then_some(repair)))
+        });
         let decide = |event, _: &dyn Fn() -> _, _, _: &mut _| Ok(CapturedChange::Row(Some(event)));
         events.apply_captured::<i32>("rows", decide, |_, _| Ok(None), |row, _| row).to("out");
 

@@ -72,7 +72,9 @@ impl Inquiries {
         let mut needs_probe = false;
         for (task, state) in replicas.running() {
             task.note_lags(client);
-            task.review_repairs(shared)?;
+            if task.is_drained() {
+                task.review_repairs(shared)?;
+            }
             match task.review_progress(shared, state, now.mono) {
                 // The replica is about to be rebuilt.
                 Err(_) if state.is_damaged.get() => {}

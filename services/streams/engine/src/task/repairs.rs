@@ -1,11 +1,15 @@
 //! Applies the repairs of captured tables, which delete the rows that their source has not sent again.
 //!
-//! No record of the topic announces a repair, so a task asks for them now and then. It may apply one at any time after
-//! it has read the repair's records, and any number of times. So an interrupted sweep simply starts over.
+//! No record of the topic announces a repair, so a task asks for them before each record, and while it is idle. A repair
+//! takes its turn like a record that follows the repair's own. It may be applied any number of times, so an interrupted
+//! sweep simply starts over.
+
+use std::task::Poll;
 
 use super::Task;
 use crate::context::{Context, Shared};
 use crate::dsl::{Repair, SourcePosition};
+use crate::progress::Candidate;
 use crate::{Error, Fault, Remedy, Result};
 
 /// A pass over the rows of one input.
@@ -17,30 +21,38 @@ pub(super) struct Sweep {
 }
 
 impl Task {
-    /// Starts a sweep if one of its inputs has a new repair.
-    pub fn review_repairs(&mut self, Shared { graph, layout, .. }: Shared<'_>) -> Result<()> {
-        if self.sweep.is_some() {
-            return Ok(());
+    /// Starts a sweep if one of its inputs has a new repair. For a task without a record that could precede that.
+    pub fn review_repairs(&mut self, shared: Shared<'_>) -> Result<()> {
+        if self.sweep.is_none() {
+            self.maybe_begin_sweep(shared, None)?;
         }
+        Ok(())
+    }
 
+    /// Starts a sweep for a new repair that precedes the `next` record. Returns whether that record has to wait.
+    pub(super) fn maybe_begin_sweep(&mut self, shared: Shared<'_>, next: Option<Candidate>) -> Result<bool> {
         for (index, input) in self.inputs.iter_mut().enumerate() {
-            let Some(find) = input.source.and_then(|source| graph.source(source).find_repair.as_ref()) else {
+            let Some(find) = input.source.and_then(|source| shared.graph.source(source).find_repair.as_ref()) else {
                 continue;
             };
             let position = SourcePosition {
-                topic_id: layout.ids[input.topic],
+                topic_id: shared.layout.ids[input.topic],
                 partition: self.id.partition,
                 next_offset: input.next_offset(),
             };
+            let Poll::Ready(found) = find(position) else { return Ok(true) };
 
-            let repair = find(position).map_err(blocked)?;
-            if let Some(repair) = repair.filter(|repair| input.last_repair != Some(repair.id)) {
+            let is_due = |repair: &Repair| {
+                input.last_repair != Some(repair.id)
+                    && next.is_none_or(|next| next.input == index || next.time >= repair.time)
+            };
+            if let Some(repair) = found.map_err(blocked)?.filter(is_due) {
                 input.last_repair = Some(repair.id);
                 self.sweep = Some(Sweep { input: index, repair, from: None });
-                break;
+                return Ok(true);
             }
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Deletes the next stale rows.
