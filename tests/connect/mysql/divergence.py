@@ -56,15 +56,16 @@ def a_table_that_is_granted_or_included_later_is_read(it):
     it.expect_equal("hidden", "items")
 
 
-def a_shared_topic_raises_a_warning(it):
+def a_shared_topic_stops_the_task(it):
     it.start()
     it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items")
-    it.expect_status("share the topic")
     it.catch_up()
-    with it.stopped():
-        it.sql("DROP TABLE `订单`")
-    it.catch_up()
-    it.wait("one table per topic", lambda: "share the topic" not in it.status())
+    it.sql("INSERT INTO `用户` (id) VALUES (1)")
+    it.expect_status("FAILED", "share the topic")
+    assert not it.events("__")
+
+    it.put({"table.exclude.list": f"{it.name}.订单"})
+    it.wait("the row", lambda: len(it.events("__")) == 1)
 
 
 def a_label_that_the_server_cannot_describe_raises_a_warning(it):
@@ -178,7 +179,7 @@ def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
 CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
           ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,
           ddl_restarts_a_running_snapshot,
-          a_table_that_is_granted_or_included_later_is_read, a_shared_topic_raises_a_warning,
+          a_table_that_is_granted_or_included_later_is_read, a_shared_topic_stops_the_task,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
           an_excluded_column_stays_hidden_in_copies_and_renamed_tables,

@@ -5,11 +5,17 @@ from harness import wait_for
 from servers import consume
 
 
-def colliding_names_raise_warnings(it):
+def colliding_names_stop_the_task(it):
     it.sql('CREATE TABLE "a b" (id int PRIMARY KEY); CREATE TABLE a_b (id int PRIMARY KEY, "x-y" int, x_y int)')
+    it.sql("INSERT INTO a_b VALUES (1, 2, 3)")
     it.start({"field.name.adjustment.mode": "avro"})
-    it.expect_warnings("other", {"shared topic: db.public.a_b"})
-    it.expect_warnings("omitted_column", {"public.a_b"})
+    it.expect_failure("get the same field name")
+    it.start()
+    it.expect_failure("share the topic db.public.a_b")
+    assert not it.events("a_b")
+
+    it.start({"repair.exclude.list": "public.a b,public.a_b"})
+    it.expect("a_b", [("r", 1)])
 
 
 def a_truncation_spares_the_rows_of_another_connector(it):
@@ -28,4 +34,4 @@ def a_truncation_spares_the_rows_of_another_connector(it):
     assert ("__highwater.doubt", b"true") in consume(it.bootstrap, "db.public.a_b")[-1].headers()
 
 
-CHECKS = [colliding_names_raise_warnings, a_truncation_spares_the_rows_of_another_connector]
+CHECKS = [colliding_names_stop_the_task, a_truncation_spares_the_rows_of_another_connector]

@@ -1,44 +1,59 @@
 //! Tables and columns whose names become equal when they are adjusted for topics and fields.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
-use highwater_connect_api::{WarningKind, Warnings};
+use highwater_connect_api::{Error, Record, Result};
 
 use crate::Common;
 
-/// Starts the subjects of the warnings about a topic with several tables.
-const SHARED_TOPIC: &str = "shared topic: ";
+/// The topics that several captured tables have, each with their qualified names.
+#[derive(Default)]
+pub(crate) struct SharedTopics(BTreeMap<String, Vec<String>>);
 
-/// Whether [`Common::report_shared_topics`] has found several tables for a topic.
-pub(crate) fn is_shared(topic: &str, warnings: &Warnings) -> bool {
-    warnings.active().iter().any(|warning| warning.subject.strip_prefix(SHARED_TOPIC) == Some(topic))
-}
-
-impl Common {
-    /// Updates the warnings about topics with several tables. `tables` has the namespace and name of each captured one.
-    pub fn report_shared_topics<'a>(&self, tables: impl Iterator<Item = (&'a str, &'a str)>, warnings: &Warnings) {
+impl SharedTopics {
+    /// `tables` has the namespace and name of each captured one.
+    pub fn find<'a>(common: &Common, tables: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
         let mut topics = BTreeMap::<_, Vec<_>>::new();
         for (namespace, table) in tables {
-            let topic = self.topic(&[&self.prefix, namespace, table]);
+            let topic = common.topic(&[&common.prefix, namespace, table]);
             topics.entry(topic).or_default().push(format!("{namespace}.{table}"));
         }
         topics.retain(|_, tables| tables.len() > 1);
-
-        let still_holds = |subject: &str| subject.strip_prefix(SHARED_TOPIC).is_none_or(|own| topics.contains_key(own));
-        warnings.retain(WarningKind::Other, still_holds);
-        for (topic, tables) in &topics {
-            let message = format!(
-                "The tables {} share the topic {topic}, so rows with equal keys overwrite each other. Rename them, or \
-                 capture them with connectors that have different prefixes.",
-                tables.join(", ")
-            );
-            warnings.raise(WarningKind::Other, &format!("{SHARED_TOPIC}{topic}"), message);
-        }
+        Self(topics)
     }
 
-    /// The first two columns that get the same field name.
-    pub fn colliding_columns<'a>(&self, mut columns: impl Iterator<Item = &'a str>) -> Option<[&'a str; 2]> {
+    pub fn contains(&self, topic: &str) -> bool {
+        self.0.contains_key(topic)
+    }
+
+    /// Fails at a record for such a topic, unless the copies of all its tables `may_differ`.
+    pub fn check(&self, records: &[Record], may_differ: impl Fn(&str) -> bool) -> Result<()> {
+        for (topic, tables) in &self.0 {
+            if tables.iter().all(|table| may_differ(table)) || !records.iter().any(|record| *record.topic == **topic) {
+                continue;
+            }
+
+            let cause = format!("the tables {} share the topic {topic}, so their rows would mix", tables.join(", "));
+            return Err(Error::config(cause).with_remedy(
+                "Leave all but one to connectors with other prefixes, and run `highwater connect snapshot --repair` \
+                 for it if it has records. To mix them, add them to repair.exclude.list.",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Common {
+    /// Fails if two columns of a table get the same field name.
+    pub fn check_field_names<'a>(&self, table: impl Display, columns: impl Iterator<Item = &'a str>) -> Result<()> {
         let mut fields = BTreeMap::new();
-        columns.find_map(|column| Some([fields.insert(self.field_name(column), column)?, column]))
+        for column in columns {
+            if let Some(other) = fields.insert(self.field_name(column), column) {
+                let cause = format!("the columns {other} and {column} of {table} get the same field name");
+                return Err(Error::config(cause).with_remedy("Exclude one, or set field.name.adjustment.mode=none."));
+            }
+        }
+        Ok(())
     }
 }

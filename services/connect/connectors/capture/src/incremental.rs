@@ -44,6 +44,7 @@ pub use self::reset::note_reset;
 use self::signal::Signal;
 use self::state::State;
 use self::topic::SignalTopic;
+use crate::collisions::SharedTopics;
 use crate::snapshot::Bound;
 use crate::{Batch, Common};
 
@@ -69,6 +70,7 @@ pub struct Incremental<W> {
     pace: Pace,
     /// The repairs that begin or end in the current batch.
     steps: Vec<Step>,
+    shared_topics: SharedTopics,
     /// Why the first request, which is a needed repair, cannot be read.
     failure: Option<Failure>,
     chunk_rows: usize,
@@ -156,6 +158,7 @@ impl<W> Incremental<W> {
             policy: Policy::new(&common.config)?,
             pace: Pace::default(),
             steps: Vec::new(),
+            shared_topics: SharedTopics::default(),
             failure: None,
             chunk_rows: CHUNK_ROWS_FIRST,
             chunk_rows_max: CHUNK_ROWS_MAX.min(common.config.integer("incremental.snapshot.chunk.size")),

@@ -35,7 +35,7 @@ impl Shared {
         }
     }
 
-    /// Updates the warnings, if definitions have changed.
+    /// Updates the warnings and the shared topics, if definitions have changed.
     pub fn maybe_report_coverage(&mut self) {
         if !std::mem::take(&mut self.history.needs_report) {
             return;
@@ -47,7 +47,7 @@ impl Shared {
         self.report_unmatched_patterns(&captured);
 
         let names = captured.iter().map(|name| (name.database.as_str(), name.table.as_str()));
-        self.settings.common.report_shared_topics(names, &self.context.warnings);
+        self.incremental.note_tables(&self.settings.common, names);
     }
 
     /// The servers describe a character of four bytes as `?`, and the binlog has only a label's number.

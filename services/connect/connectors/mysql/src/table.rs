@@ -139,10 +139,7 @@ impl Table {
     fn check_field_names(&self, common: &Common) -> Result<()> {
         for indexes in [&self.key_columns, &self.value_columns] {
             let names = indexes.iter().map(|index| self.definition.columns[*index].name.as_str());
-            if let Some([one, other]) = common.colliding_columns(names) {
-                let cause = format!("the columns {one} and {other} of {} get the same field name", self.name);
-                return Err(Error::config(cause).with_remedy("Exclude one, or set field.name.adjustment.mode=none."));
-            }
+            common.check_field_names(&self.name, names)?;
         }
         Ok(())
     }

@@ -95,6 +95,7 @@ impl Capture {
         self.maybe_add_heartbeat(&mut batch).await?;
         self.maybe_check_definitions().await?;
         self.shared.maybe_report_coverage();
+        self.shared.incremental.check_topics(&batch.records)?;
 
         if self.offset.snapshot.is_none() {
             self.shared.streamed.retain(|_| false);

@@ -45,7 +45,7 @@ pub type Problems = BTreeMap<String, Error>;
 impl Survey {
     /// Reads the catalog, and shows what is not captured together with `problems`.
     pub async fn take(shared: &mut Shared, mut problems: Problems) -> Result<Self> {
-        let Shared { connection, settings, publications, context, .. } = shared;
+        let Shared { connection, settings, publications, context, incremental, .. } = shared;
         let position = "SELECT pg_current_wal_insert_lsn()";
         let start = connection.query_one(position).await?.parse(0)?;
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
@@ -81,7 +81,7 @@ impl Survey {
         }
 
         let names = published.iter().map(|table| (table.schema.as_str(), table.name.as_str()));
-        settings.common.report_shared_topics(names, &context.warnings);
+        incremental.note_tables(&settings.common, names);
         exclusions::report(connection, settings, &published, &context.warnings).await?;
         problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
         problems.extend(catalog::unlogged(connection, settings).await?);

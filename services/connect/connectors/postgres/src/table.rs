@@ -40,6 +40,8 @@ pub struct Table {
     pub is_keyed: bool,
     /// The generated columns that the filters allow and the stream lacks, unless the publication chooses the columns.
     unsent: Vec<String>,
+    /// The error if two columns have one field.
+    collision: Option<Error>,
     /// The key's columns that a mode can round, by their places, unless the user has accepted that.
     rounded_key: Vec<(usize, Rounding)>,
     warnings: Warnings,
@@ -80,6 +82,7 @@ impl Table {
             numbers: layout.numbers.clone(),
             is_keyed: false,
             unsent: layout.generated().filter(|_| !description.has_column_list).map(str::to_owned).collect(),
+            collision: None,
             rounded_key: Vec::new(),
             warnings: context.warnings.clone(),
             key: Vec::new(),
@@ -153,9 +156,7 @@ impl Table {
         self.key.sort_by_key(|column| key.iter().position(|index| *index == column.index));
 
         let names = self.value.iter().map(|column| layout.relation.columns[column.index].name.as_str());
-        if let Some([one, other]) = common.colliding_columns(names) {
-            omitted.push(format!("{one} or {other} (field.name.adjustment.mode gives them one name)"));
-        }
+        self.collision = common.check_field_names(self.name(), names).err();
         self.report_omitted(&omitted);
     }
 
@@ -248,6 +249,9 @@ impl Table {
 
     /// Fails if the record of a new row would lack a column.
     pub fn check_columns(&self) -> Result<()> {
+        if let Some(collision) = &self.collision {
+            return Err(collision.clone());
+        }
         if self.unsent.is_empty() {
             return Ok(());
         }

@@ -257,6 +257,8 @@ impl Capture {
 
         self.maybe_apply_survey().await?;
         self.maybe_survey(now).await;
+        self.shared.incremental.check_topics(&batch.records)?;
+
         let repeats = self.shared.settings.snapshot_mode == SnapshotMode::WhenNeeded;
         self.shared.history.report(repeats, &mut self.shared.incremental, &self.shared.context.warnings);
         let mut offsets = self.shared.history.take_offsets();

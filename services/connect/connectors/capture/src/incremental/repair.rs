@@ -6,13 +6,14 @@
 //! * A needed repair that is not possible fails the task, after its cause is in the offsets.
 
 use highwater_connect_api::repair::{Provenance, Step};
-use highwater_connect_api::{Error, Header, Result, WarningKind};
+use highwater_connect_api::{Error, Header, Record, Result, WarningKind};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::policy::Usage;
 use super::{Incremental, Request, command};
-use crate::{collisions, hints};
+use crate::collisions::SharedTopics;
+use crate::{Common, hints};
 
 /// The subject of the warning about a repair of all tables.
 const ALL_TABLES: &str = ".*";
@@ -134,6 +135,16 @@ impl<W> Incremental<W> {
         Ok(())
     }
 
+    /// Takes the namespace and name of each captured table.
+    pub fn note_tables<'a>(&mut self, common: &Common, tables: impl Iterator<Item = (&'a str, &'a str)>) {
+        self.shared_topics = SharedTopics::find(common, tables);
+    }
+
+    /// Fails if a batch has a record for a topic that several tables have, and no operator has agreed.
+    pub fn check_topics(&self, records: &[Record]) -> Result<()> {
+        self.shared_topics.check(records, |table| self.policy.excludes(table))
+    }
+
     /// The repairs that begin or end in the batch.
     pub fn take_repair_steps(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)
@@ -207,7 +218,7 @@ impl<W> Incremental<W> {
     }
 
     pub(super) fn provenance(&self, table: &str) -> Provenance {
-        let is_shared = collisions::is_shared(&self.policy.topic(table), &self.context.warnings);
+        let is_shared = self.shared_topics.contains(&self.policy.topic(table));
         let doubt = is_shared.then(|| "several tables share the topic".to_owned());
         Provenance { source: self.policy.source(table), doubt }
     }
