@@ -9,9 +9,9 @@ from random import Random
 
 from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient
-from harness import wait_for
+from harness import Broker, wait_for
 from replicas import REPLICA
-from servers import Postgres
+from servers import Postgres, Worker
 from setting import SCHEMALESS, Setting, struct
 from sink import UPSERT
 from surroundings import warnings
@@ -255,6 +255,23 @@ def a_repair_stops_a_sink_that_spreads_rows_over_tables(it: Setting) -> None:
             it.expect(f"SELECT id FROM {name} ORDER BY id", [(1,), (2,)])
 
 
+def a_copy_stops_while_it_may_not_read_the_repairs(usual: Setting) -> None:
+    """It only warned, and kept the rows that a repair had deleted."""
+    authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    with (Postgres() as source, Broker(authorizer, "allow.everyone.if.no.acl.found=true") as broker,
+          Worker(broker.bootstrap) as worker):
+        it = Setting(usual.database, broker, worker)
+        broker.run("acl", "create", "--principal", "other", "--operation", "Read", "--topic", "__connect-repairs")
+        source.sql("CREATE TABLE gliders (id int PRIMARY KEY); INSERT INTO gliders VALUES (1)")
+        worker.put("gliders-in", source.capture("air"))
+
+        keys = UPSERT | {"topics": "air.public.gliders", "table.name.format": "gliders"}
+        it.sink("gliders", keys)
+        it.expect_failure("gliders", "cannot be read from __connect-repairs")
+        it.sink("gliders", keys | {"repair.delete.enabled": False})
+        it.expect("SELECT id FROM gliders", [(1,)])
+
+
 def a_truncation_that_a_transform_drops_stops_a_copy(it: Setting) -> None:
     """Debezium announces no repair, so the copies kept the rows. A table of events has none to lose."""
     def event(op: str, number: int | None) -> tuple[dict | None, dict]:
@@ -404,6 +421,7 @@ CHECKS = [
     a_repair_that_is_impossible_stops_the_source,
     a_removal_stops_a_sink_until_its_key_is_set,
     a_repair_stops_a_sink_that_spreads_rows_over_tables,
+    a_copy_stops_while_it_may_not_read_the_repairs,
     a_truncation_that_a_transform_drops_stops_a_copy,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_truncation_does_not_silently_empty_a_shared_table,

@@ -29,6 +29,8 @@ use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, S
 pub const TOPIC: &str = "__connect-repairs";
 /// The header of a truncation that a notice follows, so that dropping it leaves no copy wrong.
 pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
+/// The header that identifies the columns in each record of a captured table.
+pub const COLUMNS_HEADER: &str = "__highwater.columns";
 /// The field of the source partition in which the worker keeps the offsets of a topic's last repair.
 const PARTITION_FIELD: &str = "repair_of";
 

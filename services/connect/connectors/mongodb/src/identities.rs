@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use highwater_connect_api::repair::COLUMNS_HEADER;
 use highwater_connect_api::{Error, Record, Result, WarningKind, Warnings};
 use mongodb::bson::{Bson, RawDocument};
 
@@ -19,8 +20,6 @@ use crate::statement::Statement;
 
 /// The most topics that are watched. A transform can make any number of them.
 const TOPICS_MAX: usize = 4096;
-/// The header that change data capture adds to every record of a table.
-const COLUMNS_HEADER: &str = "__highwater.columns";
 
 /// How the latest record of each topic has identified its document.
 pub(crate) struct Identities {

@@ -10,10 +10,10 @@ use std::time::Duration;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_client_machine::{Event, Operation, Position, TopicPartition};
+use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_connect_api::repair::{self, DocumentStore, Progress, Provenance, Repair};
-use highwater_connect_api::{ErrorKind, Result, Sink, SinkOffsets, WarningKind};
-use highwater_wire::{Isolation, records};
+use highwater_connect_api::{Error, ErrorKind, Result, Sink, SinkOffsets};
+use highwater_wire::{ErrorCode, Isolation, records};
 
 use super::Run;
 use super::notice::{self, Notice};
@@ -45,6 +45,8 @@ pub(super) struct Repairs<'a> {
     /// Whether the session has reached the end, so that no notice is long outdated.
     is_current: bool,
     next_search: Option<Instant>,
+    /// Why the last attempt to read the notices was rejected.
+    denial: Option<String>,
     /// Only the first has read any records.
     pending: VecDeque<Job>,
 }
@@ -75,6 +77,7 @@ impl<'a> Repairs<'a> {
             session: None,
             is_current: false,
             next_search: None,
+            denial: None,
             pending: VecDeque::new(),
         }
     }
@@ -135,6 +138,20 @@ impl<'a> Repairs<'a> {
         Ok(())
     }
 
+    /// The error for a copy of a captured table, if the notices are denied. Its topic does not show a repair's end.
+    pub async fn find_denial(&mut self, topic: &str) -> Result<Option<Error>> {
+        self.maybe_subscribe().await?;
+        self.receive();
+
+        let Some(denial) = &self.denial else { return Ok(None) };
+        let error =
+            Error::config(format_args!("the repairs of {topic} cannot be read from {}: {denial}", repair::TOPIC))
+                .with_remedy(
+                    "Grant the worker Read on that topic. To keep extra rows, set repair.delete.enabled=false.",
+                );
+        Ok(Some(error))
+    }
+
     async fn work(&self, job: &mut Job, pipeline: &mut Pipeline, sink: &mut dyn Sink) -> Result<Progress> {
         let Self { run, admin, .. } = self;
         let Job { repair, cursor, prune } = job;
@@ -165,16 +182,15 @@ impl<'a> Repairs<'a> {
     }
 
     async fn maybe_subscribe(&mut self) -> Result<()> {
-        let Run { host, recipe, .. } = self.run;
+        let host = &self.run.host;
         let now = host.now().mono;
         if self.session.is_some() || self.topics.is_empty() || self.next_search.is_some_and(|next| now < next) {
             return Ok(());
         }
         self.next_search = Some(now + SEARCH_INTERVAL);
 
-        let warnings = &recipe.context.warnings;
         match timeout(&**host, SEARCH_INTERVAL, self.admin.layout(repair::TOPIC)).await {
-            Some(Ok(None)) => warnings.clear(WarningKind::WeakDelivery, repair::TOPIC),
+            Some(Ok(None)) => self.denial = None,
             Some(Ok(Some(_))) => {
                 let session = self.session.insert(open_session(self.run)?);
                 let partition = TopicPartition::new(repair::TOPIC, PartitionIndex(0));
@@ -182,7 +198,7 @@ impl<'a> Repairs<'a> {
                 self.is_current = false;
             }
             Some(Err(error)) if error.kind == ErrorKind::Config => {
-                self.warn_of_unread_notices(&error.to_string());
+                self.denial = Some(error.to_string());
                 self.next_search = Some(now + DENIED_INTERVAL);
             }
             Some(Err(_)) | None => {}
@@ -200,21 +216,17 @@ impl<'a> Repairs<'a> {
                 }
                 Event::ReachedEnd { .. } => {
                     self.is_current = true;
-                    self.run.recipe.context.warnings.clear(WarningKind::WeakDelivery, repair::TOPIC);
+                    self.denial = None;
                 }
                 Event::ConsumeFailed { error, .. } => {
-                    self.warn_of_unread_notices(&error.to_string());
+                    if error == ConsumeError::Refused(ErrorCode::TopicAuthorizationFailed) {
+                        self.denial = Some(error.to_string());
+                    }
                     self.session = None;
                 }
                 _ => {}
             }
         }
-    }
-
-    /// The sink's topics may have no repairs at all, so this is no reason to stop.
-    fn warn_of_unread_notices(&self, problem: &str) {
-        let message = format!("Repairs are not applied, since the topic {} is unreadable: {problem}", repair::TOPIC);
-        self.run.recipe.context.warnings.raise(WarningKind::WeakDelivery, repair::TOPIC, message);
     }
 
     fn note(&mut self, record: &records::Record) {

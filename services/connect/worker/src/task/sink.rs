@@ -394,6 +394,15 @@ impl Reader<'_> {
         }
         self.run.note_topic(&topic);
 
+        let is_captured =
+            |record: &records::Record| record.headers.iter().any(|(key, _)| key == repair::COLUMNS_HEADER);
+        if records.iter().any(is_captured)
+            && let Some(denial) = self.repairs.find_denial(&topic).await?
+            && is_copy(&mut *self.sink, &self.pipeline.route(Arc::clone(&topic))?.topic)?
+        {
+            return Err(denial);
+        }
+
         let count = records.len();
         for (index, raw) in records.into_iter().enumerate() {
             let origin = Origin { partition: Arc::clone(&id), offset: raw.offset };
