@@ -70,19 +70,17 @@ impl Repairs {
         let platform = platform.server().map_or(platform, |server| server);
         let now_ms = platform.services().environment.now_ms();
         let mut cursor = lock(&self.cursor);
-        if now_ms < cursor.denied_until_ms {
-            self.is_outdated.store(false, Ordering::Release);
-            return Ok(());
+        if now_ms >= cursor.denied_until_ms {
+            match self.read(platform, &mut cursor) {
+                Ok(()) => self.is_denied.store(false, Ordering::Relaxed),
+                Err(error) if error.kind == ErrorKind::Denied => {
+                    cursor.denied_until_ms = now_ms + DENIED_MS;
+                    self.is_denied.store(true, Ordering::Relaxed);
+                }
+                Err(error) => return Err(error),
+            }
         }
 
-        match self.read(platform, &mut cursor) {
-            Ok(()) => self.is_denied.store(false, Ordering::Relaxed),
-            Err(error) if error.kind == ErrorKind::Denied => {
-                cursor.denied_until_ms = now_ms + DENIED_MS;
-                self.is_denied.store(true, Ordering::Relaxed);
-            }
-            Err(error) => return Err(error),
-        }
         self.is_outdated.store(false, Ordering::Release);
         Ok(())
     }

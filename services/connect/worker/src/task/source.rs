@@ -3,6 +3,8 @@
 //! A task fences its predecessors, then reads its offsets, then starts its source. Any error ends the run, so the next
 //! one always resumes from what is committed, whatever has become of the last transaction.
 
+mod announcements;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,14 +14,13 @@ use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset, TopicId};
 use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
-use highwater_connect_api::repair::{self, Provenance, Step};
+use highwater_connect_api::repair::Step;
 use highwater_connect_api::{
     AclOperation, Committed, Error, ErrorKind, Need, Object, Pending, Record, Result, Source, SourceBatch,
     SourceOffset, SourcePartition, Task, WarningKind, restore, tolerates_errors,
 };
 use tokio::sync::oneshot;
 
-use super::notice::{self, Begin, Notice};
 use super::{REPORTED_TOPICS_MAX, Request, Run, TopicRules, wrong_direction};
 use crate::Bug;
 use crate::admin::Admin;
@@ -244,21 +245,6 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// A truncation must not empty a copy of a topic that has other tables' rows too. Its notice then decides.
-    async fn mark_shared_truncations(&mut self, records: &mut [Record], steps: &[Step]) -> Result<()> {
-        for truncation in records.iter_mut().filter(|record| repair::is_announced(record)) {
-            let mut ends = steps.iter().filter(|step| step.topic == truncation.topic).flat_map(|step| &step.end);
-            let topic = self.pipeline.route(Arc::clone(&truncation.topic))?.topic;
-            if ends.any(|end| end.doubt.is_some())
-                || self.pipeline.has_router()
-                || self.has_other_writer(&topic).await?
-            {
-                truncation.headers.push(repair::doubt_header());
-            }
-        }
-        Ok(())
-    }
-
     async fn write_records(&mut self, records: impl Iterator<Item = Record>) -> Result<()> {
         let mut portion = Vec::new();
         let mut bytes = 0;
@@ -282,58 +268,6 @@ impl Writer<'_> {
             }
         }
         self.send(portion).await
-    }
-
-    async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<()> {
-        // The topic's end has to be past all earlier records.
-        self.wait_for_acknowledgements(0).await?;
-        let partition = repair::partition_of(&topic);
-        let topic = self.pipeline.route(topic)?.topic;
-        let Some(mut provenance) = end else {
-            let offset = Begin::find(self.admin()?, &topic).await?.print();
-            self.stored.offsets.insert(partition.clone(), offset.clone());
-            self.open.offsets.insert(partition, Some(offset));
-            return Ok(());
-        };
-
-        let begin = self.stored.offsets.get(&partition).and_then(Begin::parse).ok_or_else(|| {
-            Error::config(format_args!("the offset {partition} is missing or invalid"))
-                .with_remedy("Cancel the repair with `highwater connect snapshot --stop`, and request it again.")
-        })?;
-        provenance.doubt = provenance.doubt.or(self.doubt_about(&topic).await?);
-        self.announce_repair(&topic, begin, provenance).await
-    }
-
-    async fn has_other_writer(&self, topic: &Arc<str>) -> Result<bool> {
-        let (reply, answer) = oneshot::channel();
-        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
-        answer.await.map_err(Error::failed)
-    }
-
-    /// Why a topic may have wanted rows that a repair does not write again.
-    async fn doubt_about(&self, topic: &Arc<str>) -> Result<Option<String>> {
-        let doubts = [
-            (self.has_other_writer(topic).await?, "another connector writes to the topic"),
-            (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
-            (self.pipeline.has_filter(), "a filter of the source may drop rows"),
-            (tolerates_errors(&self.run.recipe.common), "errors.tolerance lets the source skip rows"),
-        ];
-        Ok(doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned())))
-    }
-
-    async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, provenance: Provenance) -> Result<()> {
-        // A topic that does not exist has no copies.
-        let end = Begin::find(self.admin()?, topic).await?;
-        if end.topic_id.is_none() {
-            return Ok(());
-        }
-
-        self.authorize(topic).await?;
-        let Run { host, recipe, .. } = self.run;
-        notice::ensure_topic(self.admin()?, &recipe.settings).await?;
-
-        let notice = Notice::new((host.random() >> 11).cast_signed(), begin, end, provenance);
-        self.acknowledgement(self.producer.produce(vec![notice.record(topic)])).await.map(drop)
     }
 
     /// `None` if the record is dropped or skipped.

@@ -1,0 +1,78 @@
+//! Announces the [repairs](highwater_connect_api::repair) of a source, with any doubt about deleting rows.
+
+use super::Writer;
+use crate::task::notice::{self, Begin, Notice};
+use crate::task::{Request, Run};
+use highwater_connect_api::repair::{self, Provenance, Step};
+use highwater_connect_api::{Error, Record, Result, tolerates_errors};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+impl Writer<'_> {
+    /// A truncation must not empty a copy of a topic that has other tables' rows too. Its notice then decides.
+    pub(super) async fn mark_shared_truncations(&mut self, records: &mut [Record], steps: &[Step]) -> Result<()> {
+        for truncation in records.iter_mut().filter(|record| repair::is_announced(record)) {
+            let mut ends = steps.iter().filter(|step| step.topic == truncation.topic).flat_map(|step| &step.end);
+            let topic = self.pipeline.route(Arc::clone(&truncation.topic))?.topic;
+            if ends.any(|end| end.doubt.is_some())
+                || self.pipeline.has_router()
+                || self.has_other_writer(&topic).await?
+            {
+                truncation.headers.push(repair::doubt_header());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn write_repair_step(&mut self, Step { topic, end, .. }: Step) -> Result<()> {
+        // The topic's end has to be past all earlier records.
+        self.wait_for_acknowledgements(0).await?;
+        let partition = repair::partition_of(&topic);
+        let topic = self.pipeline.route(topic)?.topic;
+        let Some(mut provenance) = end else {
+            let offset = Begin::find(self.admin()?, &topic).await?.print();
+            self.stored.offsets.insert(partition.clone(), offset.clone());
+            self.open.offsets.insert(partition, Some(offset));
+            return Ok(());
+        };
+
+        let begin = self.stored.offsets.get(&partition).and_then(Begin::parse).ok_or_else(|| {
+            Error::config(format_args!("the offset {partition} is missing or invalid"))
+                .with_remedy("Cancel the repair with `highwater connect snapshot --stop`, and request it again.")
+        })?;
+        provenance.doubt = provenance.doubt.or(self.doubt_about(&topic).await?);
+        self.announce_repair(&topic, begin, provenance).await
+    }
+
+    async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, provenance: Provenance) -> Result<()> {
+        // A topic that does not exist has no copies.
+        let end = Begin::find(self.admin()?, topic).await?;
+        if end.topic_id.is_none() {
+            return Ok(());
+        }
+
+        self.authorize(topic).await?;
+        let Run { host, recipe, .. } = self.run;
+        notice::ensure_topic(self.admin()?, &recipe.settings).await?;
+
+        let notice = Notice::new((host.random() >> 11).cast_signed(), begin, end, provenance);
+        self.acknowledgement(self.producer.produce(vec![notice.record(topic)])).await.map(drop)
+    }
+
+    /// Why a topic may have wanted rows that a repair does not write again.
+    async fn doubt_about(&self, topic: &Arc<str>) -> Result<Option<String>> {
+        let doubts = [
+            (self.has_other_writer(topic).await?, "another connector writes to the topic"),
+            (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
+            (self.pipeline.has_filter(), "a filter of the source may drop rows"),
+            (tolerates_errors(&self.run.recipe.common), "errors.tolerance lets the source skip rows"),
+        ];
+        Ok(doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned())))
+    }
+
+    async fn has_other_writer(&self, topic: &Arc<str>) -> Result<bool> {
+        let (reply, answer) = oneshot::channel();
+        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
+        answer.await.map_err(Error::failed)
+    }
+}
