@@ -69,7 +69,7 @@ pub(super) fn reconcile(
         let found = late.iter().filter_map(|letter| header(letter, "records")?.parse::<u64>().ok()).sum();
         let expected =
             if let Query::Windows { overlap, .. } = job.query { batch::late(job, &events, overlap) } else { 0 };
-        return counts::compare("dead letters", found, expected);
+        return counts::compare("dead letters", found, expected).map_err(|problem| format!("{problem}: {late:?}"));
     };
 
     // No record of another partition is late.

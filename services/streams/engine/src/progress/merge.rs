@@ -54,6 +54,8 @@ pub(crate) struct Merge {
     is_changed: bool,
     attribution: Attribution,
     is_external: bool,
+    /// Whether its task has no other input.
+    is_only_source: bool,
     /// Whether the topic only serves lookups, which do not wait for the results of windows that have not ended.
     is_looked_up: bool,
     /// Whether records wait for a slower writer indefinitely, and not only while that writer has a backlog.
@@ -110,6 +112,7 @@ impl Merge {
             is_changed: false,
             attribution: Attribution::new(shared.layout.ids[channel.topic] as u32),
             is_external: shared.graph.topics[channel.topic].role == TopicRole::External,
+            is_only_source: matches!(inputs, [_records, _progress]),
             is_looked_up: shared.graph.is_only_looked_up(channel.topic),
             is_strict: false,
             has_append_time: false,
@@ -151,7 +154,14 @@ impl Merge {
     /// Whether the input's first record is the next one, without being buffered.
     #[inline]
     pub fn is_bypassed(&self, records: &Input) -> bool {
-        records.front().is_some_and(|record| record.offset < self.bypass_end)
+        records.front().is_some_and(|record| record.offset < self.bypass_end && self.may_bypass(record))
+    }
+
+    /// A record that is ahead of the wall clock has no time to order it by. Only its lane can hold back the task's
+    /// other inputs until its successor arrives.
+    #[inline]
+    fn may_bypass(&self, record: &Fetched) -> bool {
+        self.is_only_source || self.has_append_time || record.timestamp <= self.time_max
     }
 
     /// Finds the successors of the lanes' first records that are beyond `time_max`. It precedes each choice.
@@ -392,10 +402,16 @@ impl Merge {
             self.stored.has_reported_records = true;
         }
 
-        if self.knows_lanes && key.is_some() && self.stored.lanes.len() == 1 && self.is_empty() {
+        if self.knows_lanes
+            && key.is_some()
+            && self.stored.lanes.len() == 1
+            && self.is_empty()
+            && self.may_bypass(first)
+        {
             self.bypass_end = end;
             return Ok(true);
         }
+        self.bypass_end = 0;
 
         // Each lane of each task keeps one chunk in memory.
         let lanes = self.stored.lanes.len().max(1) * shared.layout.partitions[records.topic] as usize;
