@@ -84,23 +84,6 @@ def no_publication_breaks_the_applications_updates(it):
     it.expect("late", [("c", 2)])
 
 
-def a_captured_table_may_be_unlogged_for_a_while(it):
-    it.sql(f'{ITEMS} CREATE SCHEMA other; CREATE TABLE other.items (id int PRIMARY KEY); CREATE TABLE "A b" (id int);'
-           'ALTER TABLE "A b" REPLICA IDENTITY FULL')
-    it.start({"status.update.interval.ms": 500})
-    it.expect("items", [("r", 1)])
-
-    it.sql("ALTER TABLE items SET UNLOGGED; UPDATE items SET id = 2")
-    it.sql("""DO $$ BEGIN EXECUTE format('alter table if exists only public.%I set\n unlogged', 'A b'); END $$""")
-    it.expect_warnings("uncaptured_table", {"public.items", "public.A b"})
-    assert it.sql("SELECT schemaname FROM pg_publication_tables WHERE pubname = 'dbz_publication'") == [("other",)]
-    it.sql("ALTER TABLE items SET LOGGED")
-    it.expect_copy("items")
-
-    it.sql("ALTER TABLE items SET UNLOGGED; UPDATE items SET id = 3; ALTER TABLE items SET LOGGED")
-    it.expect_copy("items")
-
-
 def names_stay_names(it):
     table, key = '''"s.1"."t""; DROP TABLE items; --%'表"''', '''"k""e'y"'''
     it.sql(f'''{ITEMS} CREATE SCHEMA "s.1"; CREATE TABLE {table} ({key} text PRIMARY KEY, "grö.ße" int);'''
@@ -144,6 +127,6 @@ def restarts_back_off_at_a_row_that_always_fails(it):
 
 
 CHECKS = [bad_input_names_its_cause_and_remedy, a_server_that_goes_away_loses_nothing,
-          the_slot_advances_while_the_tables_are_idle, no_publication_breaks_the_applications_updates,
-          a_captured_table_may_be_unlogged_for_a_while, names_stay_names,
+          the_slot_advances_while_the_tables_are_idle,
+          no_publication_breaks_the_applications_updates, names_stay_names,
           a_large_transaction_resumes_where_it_was_killed, restarts_back_off_at_a_row_that_always_fails]

@@ -20,8 +20,7 @@ use crate::shape::{Partition, Shape};
 /// Precedes the slot's name in the prefix of a message.
 pub const MESSAGE_PREFIX: &str = "highwater.migration.";
 /// The events, each with the end of its trigger's name and its filter.
-const EVENTS: [(&str, &str); 4] = [
-    ("start", "ddl_command_start WHEN TAG IN ('ALTER TABLE')"),
+const EVENTS: [(&str, &str); 3] = [
     (
         "end",
         "ddl_command_end WHEN TAG IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO', 'ALTER TABLE', 'CREATE SCHEMA')",
@@ -95,8 +94,6 @@ fn function(name: &str, settings: &Settings) -> String {
         shape = Shape::sql("pg_relation_size(l.oid) > 0", settings),
         signature = signature("convert_to(item.content, 'UTF8')", "txid_current() % 4294967296"),
         slot = format_args!("'{slot}'"),
-        unlisted = format_args!("'highwater.unlisted_{slot}'"),
-        unlogging = escape_literal(&unlogging_pattern()),
     );
 
     format!(
@@ -106,13 +103,6 @@ fn function(name: &str, settings: &Settings) -> String {
         FORMATS.join(" SET "),
         escape_literal(&body)
     )
-}
-
-/// Matches a statement that makes a table unlogged, and captures the table's name.
-fn unlogging_pattern() -> String {
-    let identifier = r#"(?:(?:"[^"]+")+|[[:alpha:]_][[:alnum:]_$]*)"#;
-    let words = format!("alter table (?:if exists )?(?:only )?({identifier}(?:[.]{identifier})*)[^;]*set unlogged");
-    words.replace(' ', "[[:space:]]+")
 }
 
 /// The statements that bind the function `name` to each of the [`EVENTS`].

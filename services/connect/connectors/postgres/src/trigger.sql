@@ -1,36 +1,11 @@
 DECLARE
   changed oid[];
-  -- Three settings carry what a statement has unlisted and rewritten to its end.
-  unlisted oid[] := string_to_array(current_setting({unlisted}, true), ',');
+  -- Two settings carry what a statement has rewritten to its end.
   is_recomputed boolean := coalesce(current_setting({flag}, true) = 'on', false);
   rewritten jsonb := coalesce(nullif(current_setting({list}, true), ''), '[]')::jsonb;
   item record;
-  callers text;
 BEGIN
-  IF TG_EVENT = 'ddl_command_start' THEN
-    -- PostgreSQL rejects SET UNLOGGED for a listed table, and only the statement's text names the table so far.
-    -- One that is unlisted by mistake is listed again at the statement's end.
-    GET DIAGNOSTICS callers = PG_CONTEXT;
-    BEGIN
-      FOR item IN
-        SELECT DISTINCT p.pubname, c.oid::regclass AS name
-        FROM regexp_matches(concat(callers, ';', current_query()), {unlogging}, 'gi') groups,
-          parse_ident(groups[1]) parts, pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-          JOIN pg_publication_rel r ON r.prrelid = c.oid JOIN pg_publication p ON p.oid = r.prpubid
-        WHERE c.relname = parts[cardinality(parts)]::name
-          AND n.nspname = coalesce(parts[cardinality(parts) - 1]::name, n.nspname)
-          AND p.pubname IN ({main}, {inserts}) AND pg_has_role(session_user, c.relowner, 'MEMBER')
-          AND NOT jsonb_strip_nulls(to_jsonb(r)) ?| ARRAY['prqual', 'prattrs']
-      LOOP
-        EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', item.pubname, item.name);
-        unlisted := unlisted || item.name::oid;
-        PERFORM set_config({unlisted}, array_to_string(unlisted, ','), true);
-      END LOOP;
-    EXCEPTION WHEN OTHERS THEN
-      RAISE WARNING 'highwater cannot update publication %: %', {main}, SQLERRM;
-    END;
-    RETURN;
-  ELSIF TG_EVENT = 'table_rewrite' THEN
+  IF TG_EVENT = 'table_rewrite' THEN
     -- Reason 4 is a column's new type. A statement inside a function is not visible here, and may have USING.
     IF pg_event_trigger_table_rewrite_reason() & 4 <> 0
         AND (current_query() ~* '[[:<:]]using[[:>:]](?![[:space:]]+(index|btree)[[:>:]])'
@@ -41,8 +16,8 @@ BEGIN
       FROM pg_class l WHERE l.oid = pg_event_trigger_table_rewrite_oid() AND l.relispartition;
     RETURN;
   ELSIF TG_EVENT = 'ddl_command_end' THEN
-    PERFORM set_config({flag}, '', true), set_config({list}, '', true), set_config({unlisted}, '', true);
-    changed := unlisted || ARRAY(SELECT objid FROM pg_event_trigger_ddl_commands()
+    PERFORM set_config({flag}, '', true), set_config({list}, '', true);
+    changed := ARRAY(SELECT objid FROM pg_event_trigger_ddl_commands()
       WHERE object_type IN ('table', 'table column') AND schema_name <> 'pg_temp');
   ELSIF TG_TAG = 'DROP INDEX' THEN
     -- The catalog no longer says whose index it was.
