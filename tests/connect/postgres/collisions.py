@@ -18,6 +18,16 @@ def colliding_names_stop_the_task(it):
     it.expect("a_b", [("r", 1)])
 
 
+def a_new_table_stops_the_task_before_it_writes_to_anothers_topic(it):
+    it.sql("CREATE TABLE a_b (id int PRIMARY KEY); INSERT INTO a_b VALUES (1)")
+    it.start()
+    it.expect("a_b", [("r", 1)])
+
+    it.sql('CREATE TABLE "a b" (id int PRIMARY KEY); INSERT INTO "a b" VALUES (1)')
+    it.expect_failure("share the topic db.public.a_b")
+    it.expect("a_b", [("r", 1)])
+
+
 def a_truncation_spares_the_rows_of_another_connector(it):
     it.sql('CREATE TABLE "a b" (id int PRIMARY KEY); CREATE TABLE a_b (id int PRIMARY KEY)')
     it.sql('INSERT INTO "a b" VALUES (1); INSERT INTO a_b VALUES (2)')
@@ -34,4 +44,5 @@ def a_truncation_spares_the_rows_of_another_connector(it):
     assert ("__highwater.doubt", b"true") in consume(it.bootstrap, "db.public.a_b")[-1].headers()
 
 
-CHECKS = [colliding_names_stop_the_task, a_truncation_spares_the_rows_of_another_connector]
+CHECKS = [colliding_names_stop_the_task, a_new_table_stops_the_task_before_it_writes_to_anothers_topic,
+          a_truncation_spares_the_rows_of_another_connector]

@@ -1,35 +1,41 @@
 //! Tables and columns whose names become equal when they are adjusted for topics and fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use highwater_connect_api::{Error, Record, Result};
 
 use crate::Common;
 
-/// The topics that several captured tables have, each with their qualified names.
+/// Finds the topics that several captured tables have.
 #[derive(Default)]
-pub(crate) struct SharedTopics(BTreeMap<String, Vec<String>>);
+pub(crate) struct SharedTopics {
+    /// The qualified names of each topic's tables.
+    tables: BTreeMap<String, Vec<String>>,
+    shared: BTreeSet<String>,
+}
 
 impl SharedTopics {
-    /// `tables` has the namespace and name of each captured one.
-    pub fn find<'a>(common: &Common, tables: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
-        let mut topics = BTreeMap::<_, Vec<_>>::new();
-        for (namespace, table) in tables {
-            let topic = common.topic(&[&common.prefix, namespace, table]);
-            topics.entry(topic).or_default().push(format!("{namespace}.{table}"));
+    pub fn add(&mut self, common: &Common, namespace: &str, table: &str) {
+        let topic = common.topic(&[&common.prefix, namespace, table]);
+        let name = format!("{namespace}.{table}");
+        let tables = self.tables.entry(topic.clone()).or_default();
+        if !tables.contains(&name) {
+            tables.push(name);
         }
-        topics.retain(|_, tables| tables.len() > 1);
-        Self(topics)
+        if tables.len() > 1 {
+            self.shared.insert(topic);
+        }
     }
 
     pub fn contains(&self, topic: &str) -> bool {
-        self.0.contains_key(topic)
+        self.shared.contains(topic)
     }
 
     /// Fails at a record for such a topic, unless the copies of all its tables `may_differ`.
     pub fn check(&self, records: &[Record], may_differ: impl Fn(&str) -> bool) -> Result<()> {
-        for (topic, tables) in &self.0 {
+        for topic in &self.shared {
+            let tables = &self.tables[topic];
             if tables.iter().all(|table| may_differ(table)) || !records.iter().any(|record| *record.topic == **topic) {
                 continue;
             }

@@ -225,6 +225,8 @@ impl Stream {
             return Ok(());
         }
 
+        shared.incremental.note_table(&shared.settings.common, &relation.schema, &relation.name);
+
         // Only the check is needed: the call fails if one publication would reveal what the other hides.
         shared.publications.restriction(&mut shared.connection, &relation.schema, &relation.name).await?;
 

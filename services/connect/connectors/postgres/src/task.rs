@@ -242,6 +242,7 @@ impl Capture {
         let mut batch = Batch::new(now + POLL_WAIT);
         let was_caught_up = self.is_caught_up;
         let has_more = self.read(&mut batch).await?;
+        self.shared.incremental.check_topics(&batch.records)?;
 
         let is_stuck = self.offset.snapshot.as_ref().is_some_and(|progress| progress.open_slices() >= SLICES_MAX);
         if is_stuck && self.is_caught_up && !was_caught_up {
@@ -253,8 +254,6 @@ impl Capture {
 
         self.maybe_apply_survey().await?;
         self.maybe_survey(now).await;
-        self.shared.incremental.check_topics(&batch.records)?;
-
         let repeats = self.shared.settings.snapshot_mode == SnapshotMode::WhenNeeded;
         self.shared.history.report(repeats, &mut self.shared.incremental, &self.shared.context.warnings);
         let mut offsets = self.shared.history.take_offsets();

@@ -137,7 +137,15 @@ impl<W> Incremental<W> {
 
     /// Takes the namespace and name of each captured table.
     pub fn note_tables<'a>(&mut self, common: &Common, tables: impl Iterator<Item = (&'a str, &'a str)>) {
-        self.shared_topics = SharedTopics::find(common, tables);
+        self.shared_topics = SharedTopics::default();
+        for (namespace, table) in tables {
+            self.note_table(common, namespace, table);
+        }
+    }
+
+    /// Adds a captured table that may be newer than those, or be gone by now.
+    pub fn note_table(&mut self, common: &Common, namespace: &str, table: &str) {
+        self.shared_topics.add(common, namespace, table);
     }
 
     /// Fails if a batch has a record for a topic that several tables have, and no operator has agreed.
