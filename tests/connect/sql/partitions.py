@@ -112,6 +112,16 @@ def tasks_that_lag_follow_changes_that_span_partitions(it: Setting) -> None:
         command(it, "resume", "pages")
         it.expect(query, source.sql(query))
 
+        # The values were saved under the column's old name, and looked for under its new one.
+        stop(it, "pages")
+        source.sql("UPDATE pages SET id = id + 100")
+        source.sql("ALTER TABLE pages RENAME body TO content; UPDATE pages SET code = code + 100")
+        command(it, "resume", "pages")
+        renamed = query.replace("body", "content")
+        it.expect(renamed, source.sql(renamed))
+        source.sql("ALTER TABLE pages RENAME content TO body; UPDATE pages SET code = code + 100")
+        it.expect(query, source.sql(query))
+
         stop(it, "pages")
         source.sql("UPDATE pages SET body = 'old'")
         time.sleep(1)  # Records in the same transaction of the topic can cause a needless warning.

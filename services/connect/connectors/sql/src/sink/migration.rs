@@ -334,11 +334,11 @@ impl Step {
         statement
     }
 
-    /// Whether an older record of another partition could undo it. A mark's LSN prevents that for a column.
+    /// Whether an older record of another partition could undo it, or could need a column's earlier name.
     pub fn needs_order(&self, change: &Change<'_>) -> bool {
         match self {
             Self::Rekey(_) => true,
-            Self::Alter(_) => change.lineage.is_some() && change.lsn == 0,
+            Self::Alter(_) => change.lineage.is_some(),
             Self::Add(_) | Self::Mark(_) => false,
         }
     }
