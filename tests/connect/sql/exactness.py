@@ -149,6 +149,11 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
         it.source("unseen", keys)
         it.read_until("unseen", "first")
 
+        # These rows have no key, and another value at each poll.
+        query = {"query": "SELECT note, at, CURRENT_TIMESTAMP(6) AS loaded FROM unseen", "topic.prefix": "stamped"}
+        it.source("stamped", {key: value for key, value in keys.items() if key != "table.whitelist"} | query)
+        it.read_until("stamped", "first")
+
         lock = it.either("pg_advisory_lock(1)", "GET_LOCK('unseen', 120)")
         insert = it.either(f"SELECT {lock}; INSERT INTO unseen (note) VALUES ('late')",
                            f"INSERT INTO unseen (note) VALUES (IF({lock}, 'late', NULL))")
@@ -162,6 +167,10 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
             it.read_until("unseen", "prompt")
         late.result()
         it.read_until("unseen", "late")
+        it.read_until("stamped", "late")
+        # MariaDB's source is at least once here.
+        if it.is_postgres:
+            expect_notes(it, "stamped", ["first", "prompt", "late"])
 
         # Neither a restart nor another column repeats a row.
         it.worker.call("POST", "/connectors/unseen/tasks/0/restart")

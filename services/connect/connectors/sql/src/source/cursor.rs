@@ -43,6 +43,7 @@ pub struct Order {
     timestamp: Option<(String, TimeZone)>,
     /// Whether the timestamp's columns have no time zone.
     is_local: bool,
+    is_keyed: bool,
     pub counter: Option<String>,
     digest: Option<(usize, String)>,
 }
@@ -113,7 +114,14 @@ impl Order {
 
         let first = settings.timestamp_columns.of(names)?.first().and_then(|name| find(columns, name).ok());
         let is_local = first.is_some_and(|column| matches!(column.class, Class::Timestamp { is_zoned: false, .. }));
-        Ok(Self { dialect, timestamp, is_local, counter: counter.map(|column| reference(dialect, column)), digest })
+        let is_keyed = counter.is_some() || !primary.is_empty();
+        let counter = counter.map(|column| reference(dialect, column));
+        Ok(Self { dialect, timestamp, is_local, is_keyed, counter, digest })
+    }
+
+    /// Whether a row's place depends on no other columns than its timestamp, its counter and its key.
+    pub fn is_keyed(&self) -> bool {
+        self.is_keyed
     }
 
     /// The expression of the timestamp, if it is a reading of a wall clock.

@@ -281,7 +281,7 @@ impl Input {
         let mut batch = SourceBatch::default();
         let mut bytes = 0;
         while let Some(found) = rows.next().await? {
-            let Some(recent) = self.recent.as_mut().filter(|recent| !recent.contains(&found)) else { continue };
+            let Some(recent) = self.recent.as_mut().filter(|recent| recent.is_late(&found)) else { continue };
             recent.insert(found.place);
             bytes += decoder.size(&found.row);
             self.add_record(&found.row, decoder, settings, &mut batch);

@@ -8,7 +8,7 @@
 //!
 //! A place is a row's sort key, and a position is the place up to which rows are read.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 use highwater_connect_api::{Error, Object, Result};
@@ -34,6 +34,10 @@ pub struct RecentRows {
     /// The places after the floor, sorted.
     places: VecDeque<Place>,
     capacity: usize,
+    /// Whether a row's place stays when its other columns change.
+    is_keyed: bool,
+    /// The timestamps that had more rows at the last comparison than were sent.
+    grown: BTreeSet<Option<i64>>,
     /// Stands for the places until they are read from the table again.
     stored: Option<Vec<Section>>,
     next_comparison: Instant,
@@ -76,6 +80,8 @@ impl RecentRows {
             floor: position.clone(),
             places: VecDeque::new(),
             capacity: (PLACES_MAX / inputs).max(PLACES_MIN),
+            is_keyed: true,
+            grown: BTreeSet::new(),
             stored: None,
             next_comparison: Instant::now(),
         }
@@ -124,8 +130,18 @@ impl RecentRows {
         }
     }
 
+    /// Whether a row has to be sent, after [`Self::find_late`].
+    pub fn is_late(&self, row: &PastRow) -> bool {
+        !self.contains(row) && self.may_be_late(&row.place)
+    }
+
+    /// A digest of all columns changes with any of them. So a new one is a new row only if its timestamp has gained one.
+    fn may_be_late(&self, place: &Place) -> bool {
+        self.is_keyed || self.grown.contains(&place.timestamp)
+    }
+
     /// Whether a row was sent.
-    pub fn contains(&self, row: &PastRow) -> bool {
+    fn contains(&self, row: &PastRow) -> bool {
         let first = self.places.partition_point(|other| *other < row.place);
         self.places.get(first + row.rank) == Some(&row.place)
     }
@@ -148,15 +164,21 @@ impl RecentRows {
 
         let start = Instant::now();
         let mut rows = past.read(&self.floor, &[], connection).await?;
-        let mut first_late = None;
         let mut remaining = Vec::with_capacity(self.places.len());
+        let mut unknown = Vec::new();
         while let Some(row) = rows.next().await? {
             if self.contains(&row) {
                 remaining.push(row.place);
-            } else if first_late.is_none() {
-                first_late = Some(Position { place: row.place, rows_read: Some(0) });
+            } else if unknown.len() < PLACES_MAX {
+                unknown.push(row.place);
             }
         }
+
+        self.is_keyed = past.order.is_keyed();
+        self.grown = grown_timestamps(&self.places, remaining.iter().chain(&unknown));
+        let (late, changed): (Vec<_>, Vec<_>) = unknown.into_iter().partition(|place| self.may_be_late(place));
+        let first_late = late.into_iter().next().map(|place| Position { place, rows_read: Some(0) });
+        remaining.extend(changed);
 
         // A row that was deleted or has moved on must not count for a late one after a restart.
         remaining.sort();
@@ -227,6 +249,18 @@ impl PastRows<'_> {
         }
         Ok(None)
     }
+}
+
+/// The timestamps that have more places now than before.
+fn grown_timestamps<'a>(before: &VecDeque<Place>, now: impl Iterator<Item = &'a Place>) -> BTreeSet<Option<i64>> {
+    let mut gains = BTreeMap::<_, i64>::new();
+    for place in now {
+        *gains.entry(place.timestamp).or_default() += 1;
+    }
+    for place in before {
+        *gains.entry(place.timestamp).or_default() -= 1;
+    }
+    gains.into_iter().filter(|(_, gain)| *gain > 0).map(|(timestamp, _)| timestamp).collect()
 }
 
 #[cfg(test)]
