@@ -6,6 +6,7 @@ import itertools
 import os
 import subprocess
 import time
+from pathlib import Path
 from typing import Any
 
 from harness import Broker, wait_for
@@ -180,9 +181,15 @@ def compare(bench: Bench, settings: dict[str, str], options: argparse.Namespace)
     rows_per_transaction = rows if options.transaction else ROWS_PER_TRANSACTION
     bench.create_table("orders", rows)
     bootstrap = bench.broker.bootstrap
-    with servers.Worker(bootstrap, settings, "ours") as ours, servers.JavaWorker(bootstrap, settings, "java") as java:
-        workers: list[tuple[Any, dict[str, Any]]] = [(ours, {}), (java, TUNING if options.tuned else {})]
-        print("| Workload | Highwater | Java with Debezium | Ratio |\n|---|---|---|---|")
+    if options.against:
+        peer = servers.Worker(bootstrap, settings, "other")
+        peer.program = options.against.resolve() / "highwater-connect"
+    else:
+        peer = servers.JavaWorker(bootstrap, settings, "java")
+
+    with servers.Worker(bootstrap, settings, "ours") as ours, peer:
+        workers: list[tuple[Any, dict[str, Any]]] = [(ours, {}), (peer, TUNING if options.tuned else {})]
+        print(f"| Workload | Highwater | {options.against or 'Java with Debezium'} | Ratio |\n|---|---|---|---|")
         for workload in workloads:
             # The first round warms the JVM up, and is not counted.
             results = [[bench.snapshot(worker, keys, "orders", rows) if workload == "Snapshot"
@@ -209,6 +216,7 @@ def main() -> None:
     parser.add_argument("--tuned", action="store_true", help="give Java larger batches")
     parser.add_argument("--transaction", action="store_true", help="stream all rows as one transaction")
     parser.add_argument("--large", action="store_true", help="measure only Highwater, with 20 times the rows")
+    parser.add_argument("--against", type=Path, metavar="FOLDER", help="another build's programs, instead of Java")
     parser.add_argument("--mysql", action="store_true", help="capture from MySQL")
     options = parser.parse_args()
     settings = {f"{side}.converter.schemas.enable": str(options.schemas).lower() for side in ("key", "value")}

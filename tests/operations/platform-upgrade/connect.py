@@ -10,10 +10,9 @@ CAPTURED, POLLED = "shop.public.items", "shop.polled.items"
 
 
 class SecuredWorker(Worker):
-    program = f"{OLD_HIGHWATER}-connect"
-
-    def command(self) -> list[str]:
-        return [self.program, "run", "worker.properties"]
+    def __init__(self, bootstrap: str, settings: dict) -> None:
+        super().__init__(bootstrap, settings)
+        self.program = f"{OLD_HIGHWATER}-connect"
 
     def request(self, method: str, path: str, body: object = None) -> requests.Response:
         return requests.request(method, self.url + path, json=body, auth=OPERATOR, timeout=120)

@@ -26,6 +26,7 @@ class Worker(Server):
         super().__init__()
         self.url = f"http://127.0.0.1:{self.port}"
         self.id = f"127.0.0.1:{self.port}"
+        self.program = os.environ["HIGHWATER"] + "-connect"
         usual = {"bootstrap.servers": bootstrap, "group.id": group, "listeners": self.url}
         usual |= {f"{side}.converter": "org.apache.kafka.connect.json.JsonConverter" for side in ("key", "value")}
         for store in ("config", "offset", "status"):
@@ -34,7 +35,7 @@ class Worker(Server):
         (self.dir / "worker.properties").write_text("".join(lines))
 
     def command(self):
-        return [os.environ["HIGHWATER"] + "-connect", "run", "worker.properties"]
+        return [self.program, "run", "worker.properties"]
 
     def is_ready(self):
         try:
