@@ -194,8 +194,8 @@ def the_deletion_of_a_marker_does_not_stop_the_mirror(scene: Scene) -> None:
     scene.wait_for_numbers("marked", lambda: scene.copied("marked"), [0, 1])
 
 
-def the_copy_of_a_truncation_announces_no_repair(scene: Scene) -> None:
-    """Sinks skipped it and kept its rows, since they expected a notice that is not copied."""
+def the_copy_of_a_truncation_announces_only_a_repair_that_follows(scene: Scene) -> None:
+    """Sinks skipped it and kept its rows, since they expected a notice. Without offset syncs, none is copied."""
     scene.create("truncated", [])
     producer = Producer({"bootstrap.servers": scene.bootstrap})
     producer.produce("truncated", '{"op": "t"}', headers={"__highwater.announced": "true", "other": "kept"})
@@ -203,6 +203,11 @@ def the_copy_of_a_truncation_announces_no_repair(scene: Scene) -> None:
 
     scene.worker.put("truncated", scene.mirror("truncated"))
     [copy] = wait_for("the copy", lambda: consume(scene.bootstrap, "source.truncated"))
+    assert copy.headers() == [("__highwater.announced", b"true"), ("other", b"kept")], copy.headers()
+
+    keys = {"source.cluster.alias": "unsynced", "emit.offset-syncs.enabled": False}
+    scene.worker.put("unsynced", scene.mirror("truncated") | keys)
+    [copy] = wait_for("the copy", lambda: consume(scene.bootstrap, "unsynced.truncated"))
     assert copy.headers() == [("other", b"kept")], copy.headers()
 
 
@@ -212,7 +217,7 @@ def main() -> None:
         the_mirror_stores_positions_of_idle_topics_and_adopts_those_without_ids(scene)
         the_mirror_reports_what_it_cannot_copy(scene)
         the_deletion_of_a_marker_does_not_stop_the_mirror(scene)
-        the_copy_of_a_truncation_announces_no_repair(scene)
+        the_copy_of_a_truncation_announces_only_a_repair_that_follows(scene)
         every_record_of_each_incarnation_arrives_once(scene, endpoint)
     print("recreation: passed")
 

@@ -29,6 +29,8 @@ use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, S
 pub const TOPIC: &str = "__connect-repairs";
 /// The header of a truncation that a notice follows, so that dropping it leaves no copy wrong.
 pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
+/// The header of an announced truncation whose topic may have other tables' rows, so that it must not empty a copy.
+pub const DOUBT_HEADER: &str = "__highwater.doubt";
 /// The header that identifies the columns in each record of a captured table.
 pub const COLUMNS_HEADER: &str = "__highwater.columns";
 /// The field of the source partition in which the worker keeps the offsets of a topic's last repair.
@@ -52,6 +54,23 @@ pub struct Provenance {
     pub source: Object,
     /// Why a row that is not written again may still be wanted, as a clause. An operator has to decide then.
     pub doubt: Option<String>,
+}
+
+/// A notice, as a mirror reads it in one cluster and has it published in another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notice {
+    /// The repaired topic.
+    pub topic: Arc<str>,
+    /// The id of that topic.
+    pub topic_id: String,
+    /// Where the repair's records begin in each partition. Further partitions begin at 0.
+    pub begins: Vec<i64>,
+    /// Where they end.
+    pub ends: Vec<i64>,
+    /// Where they come from.
+    pub provenance: Provenance,
+    /// When the repair has ended, in milliseconds since the epoch.
+    pub timestamp: i64,
 }
 
 /// A notice, as a sink gets it.
@@ -145,9 +164,9 @@ pub fn is_announced(record: &Record) -> bool {
     record.headers.iter().any(|header| header.key == ANNOUNCED_HEADER)
 }
 
-/// The header of an announced truncation whose topic may have other tables' rows, so that it must not empty a copy.
+/// The [`DOUBT_HEADER`].
 pub fn doubt_header() -> Header {
-    Header { key: "__highwater.doubt".to_owned(), data: Data::schemaless(Value::String("true".to_owned())) }
+    Header { key: DOUBT_HEADER.to_owned(), data: Data::schemaless(Value::String("true".to_owned())) }
 }
 
 /// The source partition in which the worker keeps the offsets of a topic's last repair.

@@ -22,6 +22,11 @@ pub trait Source {
         Vec::new()
     }
 
+    /// The notices of another cluster's repairs that are committed with the last batch, which must have an offset.
+    fn take_notices(&mut self) -> Vec<repair::Notice> {
+        Vec::new()
+    }
+
     /// Reports that `errors.tolerance` has skipped this many records of the last batch. Returns further offsets for it.
     fn handle_skipped(&mut self, _count: u64) -> Vec<SourceOffset> {
         Vec::new()

@@ -14,24 +14,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
-use highwater_client::Session;
-use highwater_client_machine::{Event, Operation, Position};
+use highwater_base::ids::BrokerId;
 use highwater_connect_api::{
-    AclOperation, Context, Error, Need, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
-    SourcePartition, TopicPartition, WarningKind, Warnings,
+    AclOperation, Context, Need, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition,
+    TopicPartition, WarningKind, Warnings,
 };
 use serde_json::json;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Listing, Side};
+use crate::cluster::{Cluster, Listing};
 use crate::format;
 use crate::groups::GroupOffsets;
 use crate::naming::{Filter, Naming};
-use crate::reader::{self, READ_TIMEOUT};
 use crate::schedule::Schedule;
 use crate::search::{Query, Search};
-use crate::syncs::Syncs;
+use crate::sync_reader::SyncReader;
 use crate::translation::Translation;
 
 /// How long searches are started for one group in one round.
@@ -69,14 +66,6 @@ struct Round {
     groups: BTreeMap<String, BrokerId>,
     /// The log start offsets in the target that were needed so far.
     log_starts: BTreeMap<TopicPartition, i64>,
-}
-
-/// Reads the topic of offset syncs in the target.
-struct SyncReader {
-    session: Session,
-    partition: TopicPartition,
-    position: Position,
-    syncs: Syncs,
 }
 
 /// The translation of one of a group's offsets in this round.
@@ -162,7 +151,7 @@ impl CheckpointTask {
         self.warnings.clear(WarningKind::StalledInput, topic);
 
         self.target.permit.require(Need::topic(AclOperation::Read, topic)).await?;
-        self.reader.catch_up().await.map_err(|error| Side::Target.blame(error.about(&self.reader.partition)))?;
+        self.reader.catch_up().await?;
 
         let mut groups = self.source.groups().await?;
         groups.retain(|group, _| self.groups.selects(group));
@@ -307,41 +296,5 @@ impl Step {
 
     fn differs_from_handover(&self) -> bool {
         self.handover() != self.next.upstream
-    }
-}
-
-impl SyncReader {
-    fn new(context: &Context, naming: &Naming) -> Result<Self> {
-        let session = reader::session(context, Side::Target)?;
-        let partition = TopicPartition::new(naming.offset_syncs(), PartitionIndex(0));
-        Ok(Self { session, partition, position: Position::Earliest, syncs: Syncs::default() })
-    }
-
-    /// Reads the syncs that have been committed since the last call.
-    async fn catch_up(&mut self) -> Result<()> {
-        self.session.operate([Operation::Assign { partition: self.partition.clone(), from: self.position }]);
-
-        let end: Offset = loop {
-            let next = timeout(READ_TIMEOUT, self.session.next_event()).await;
-            let next = next.map_err(|_| Error::unavailable("its leader does not respond"))?;
-            match next.map_err(|error| Side::Target.session_error(error))? {
-                Event::Fetched { records, .. } => {
-                    for record in &records {
-                        if let Some(key) = &record.key
-                            && let Some(value) = &record.value
-                        {
-                            self.syncs.add(key, value);
-                        }
-                    }
-                }
-                Event::ReachedEnd { offset, .. } => break offset,
-                Event::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
-                _ => {}
-            }
-        };
-
-        self.position = Position::Offset(end);
-        self.session.operate([Operation::Unassign(self.partition.clone())]);
-        Ok(())
     }
 }

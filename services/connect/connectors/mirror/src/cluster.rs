@@ -10,6 +10,7 @@ use highwater_client_machine::admin::offsets::EARLIEST;
 use highwater_client_machine::{CallError, ClientConfig, Isolation, Target, admin};
 use highwater_client_session::Retry;
 use highwater_connect_api::{Access, Context, Error, ErrorKind, Permit, Properties, Result, TopicPartition, Warnings};
+use highwater_wire::metadata::MetadataRequest;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage, Uuid};
 
 use crate::client_keys::{self, Role};
@@ -142,7 +143,11 @@ impl Cluster {
     }
 
     pub async fn list_once(&mut self) -> Result<Listing> {
-        let response = self.call(Target::Any, admin::topics::list()).await?;
+        self.fetch_listing(admin::topics::list()).await
+    }
+
+    async fn fetch_listing(&mut self, request: MetadataRequest) -> Result<Listing> {
+        let response = self.call(Target::Any, request).await?;
 
         let mut topics = BTreeMap::new();
         for mut topic in response.topics {
@@ -167,6 +172,16 @@ impl Cluster {
         partitions: impl Iterator<Item = &TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         self.offsets_by_time(listing, partitions, EARLIEST).await
+    }
+
+    /// The same for partitions of one topic, without a listing of all.
+    pub async fn log_starts_of(
+        &mut self,
+        topic: &str,
+        partitions: impl Iterator<Item = &TopicPartition>,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        let listing = self.fetch_listing(admin::topics::describe([topic])).await?;
+        self.log_starts(&listing, partitions).await
     }
 
     /// The offsets that ListOffsets gives for `timestamp`, in those partitions whose leaders report them.

@@ -9,6 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod bounds;
 mod checkpoint;
 mod client_keys;
 mod cluster;
@@ -18,13 +19,16 @@ mod groups;
 mod heartbeat;
 mod keys;
 mod naming;
+mod notices;
 mod reader;
+mod relay;
 mod replica;
 mod schedule;
 mod schemas;
 mod search;
 mod settings;
 mod source;
+mod sync_reader;
 mod syncs;
 mod topics;
 mod translation;
@@ -41,6 +45,7 @@ use self::checkpoint::CheckpointTask;
 pub use self::compare::{Finding, Progress, Report, compare};
 use self::heartbeat::HeartbeatTask;
 use self::naming::Filter;
+use self::relay::Relay;
 use self::source::SourceTask;
 
 const BYTE_ARRAY_CONVERTER: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
@@ -145,7 +150,7 @@ impl Connector for Mirror {
         Box::pin(async move {
             let (Self::Source, OffsetChange::Source(offsets)) = (self, change) else { return Ok(()) };
 
-            for SourceOffset { partition, offset } in offsets {
+            for SourceOffset { partition, offset } in offsets.iter().filter(|offset| !Relay::owns(&offset.partition)) {
                 if offset.as_ref().is_some_and(|offset| format::parse_position(partition, offset).is_none()) {
                     let error = Error::config(format_args!("the offset for {partition} is not valid"));
                     let remedy = "Give a partition of cluster, topic and partition, and the last copied offset or -1.";

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_client::Session;
-use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position};
+use highwater_client_machine::{ConsumeError, Event, Isolation, Operation, OutOfRange, Position};
 use highwater_connect_api::{Context, Error, Result, TopicPartition, repair};
 use highwater_wire::records::Record;
 use tokio::time::{Instant, timeout_at};
 
 use crate::client_keys::Role;
-use crate::cluster::Side;
+use crate::cluster::{Side, check};
 
 /// How long a partition may deliver nothing before its end.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,7 +74,12 @@ impl Reader {
                     self.unread.start = offset.0;
                     self.close();
                 }
-                Event::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
+                Event::ConsumeFailed { error, .. } => {
+                    if let ConsumeError::Refused(code) = error {
+                        check(code.code(), None)?;
+                    }
+                    return Err(Error::failed(error));
+                }
                 _ => continue,
             }
             return Ok(());
@@ -101,9 +106,9 @@ pub(crate) fn session(context: &Context, side: Side) -> Result<Session> {
     })
 }
 
-/// Whether a record's copy has this header. No notice follows the copy of a truncation, so sinks must not wait for one.
+/// Whether a record and its copy must agree in this header. Those about a truncation's notice hold for one cluster.
 pub(crate) fn is_copied_header(key: &str) -> bool {
-    key != repair::ANNOUNCED_HEADER
+    key != repair::ANNOUNCED_HEADER && key != repair::DOUBT_HEADER
 }
 
 /// A hash of everything that a record shares with its copy.

@@ -17,8 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::{LeaderEpoch, Offset};
-use highwater_client::{Clock, Session};
+use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{ConsumeError, Event, Isolation, Operation, OutOfRange, OutgoingRecord, Position};
+use highwater_connect_api::repair::{self, Notice};
 use highwater_connect_api::{
     AclOperation, Committed, Context, Error, Header, Lag, Need, Pending, Record, Result, Source, SourceBatch,
     SourceOffsets, SourcePartition, TopicPartition, WarningKind, Warnings,
@@ -29,7 +30,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::client_keys::Role;
 use crate::cluster::{Side, check};
 use crate::format::{self, StoredPosition};
-use crate::reader::{Reader, is_copied_header};
+use crate::reader::Reader;
+use crate::relay::Relay;
 use crate::replica::{Replicas, Survey, TopicIds};
 use crate::schedule::POLL_WAIT_MAX;
 use crate::schemas::{self, SCHEMAS_TOPIC, Schemas};
@@ -50,6 +52,9 @@ pub(crate) struct SourceTask {
     /// Where to go without a valid offset; `None` to fail.
     reset: Option<Position>,
     syncs_topic: Option<Arc<str>>,
+    relay: Option<Relay>,
+    /// The relayed notices whose offsets are in the last batch.
+    notices: Vec<Notice>,
     /// The position in each partition when the task started.
     stored: BTreeMap<TopicPartition, StoredPosition>,
     partitions: BTreeMap<TopicPartition, Copied>,
@@ -116,6 +121,8 @@ impl SourceTask {
 
         let mut task = Self {
             context: context.clone(),
+            relay: Relay::start(context, offsets, replicas.target.permit.clone()).await?,
+            notices: Vec::new(),
             stored,
             replicas,
             consumer: consumer(context)?,
@@ -152,6 +159,10 @@ impl SourceTask {
 
         let mut batch = self.take_batch();
         self.add_dirty_positions(&mut batch);
+        for outcome in self.relay.iter_mut().flat_map(Relay::take_outcomes) {
+            batch.offsets.push(outcome.offset);
+            self.notices.extend(outcome.notice);
+        }
         self.has_more = !self.fetched.is_empty() || self.partitions.values().any(|copied| copied.is_behind);
         batch.has_more = self.has_more;
         batch.lag = self.lag(batch.records.last());
@@ -162,7 +173,7 @@ impl SourceTask {
     async fn wait_for_records(&mut self) -> Result<()> {
         let deadline = Instant::now() + POLL_WAIT_MAX;
         while self.fetched.is_empty() {
-            let Ok(outcome) = timeout_at(deadline, self.consumer.next_event()).await else { break };
+            let Ok(outcome) = timeout_at(deadline, self.next_event()).await else { break };
             let event = outcome.map_err(|error| Side::Source.blame(Side::Source.session_error(error)))?;
             self.handle(event)?;
 
@@ -171,6 +182,16 @@ impl SourceTask {
             }
         }
         Ok(())
+    }
+
+    /// The consumer's next event. The relay works meanwhile.
+    async fn next_event(&mut self) -> std::result::Result<Event, SessionError> {
+        let Some(relay) = &mut self.relay else { return self.consumer.next_event().await };
+        tokio::select! {
+            biased;
+            never = relay.run() => match never {},
+            outcome = self.consumer.next_event() => outcome,
+        }
     }
 
     /// Starts reading new partitions, and stops reading those that are gone.
@@ -187,6 +208,9 @@ impl SourceTask {
             stalls.insert(SCHEMAS_TOPIC.to_owned(), message);
         }
         self.report_stalls(&found, stalls);
+        if let Some(relay) = &mut self.relay {
+            relay.set_partitions(&found);
+        }
 
         for (partition, copied) in &mut self.partitions {
             if copied.is_assigned && !found.contains_key(partition) {
@@ -287,6 +311,9 @@ impl SourceTask {
                     copied.is_behind = true;
                     copied.epoch = self.consumer.position_epoch(&partition).or(copied.epoch);
                 }
+                if let Some(relay) = &mut self.relay {
+                    relay.note_records(&records);
+                }
                 self.fetched.push_back((partition, records.into_iter()));
             }
             Event::ReachedEnd { partition, offset } => self.handle_end(&partition, offset),
@@ -379,6 +406,7 @@ impl SourceTask {
     fn take_batch(&mut self) -> SourceBatch {
         let mut batch = SourceBatch::default();
         let mut bytes = 0;
+        let has_notices = self.relay.as_ref().is_some_and(|relay| !relay.is_denied());
 
         while let Some((partition, records)) = self.fetched.front_mut() {
             let copied = self.partitions.get_mut(partition).expect("only known partitions are assigned");
@@ -388,7 +416,7 @@ impl SourceTask {
                 && let Some(record) = records.next()
             {
                 bytes += [&record.key, &record.value].into_iter().flatten().map(|part| part.len()).sum::<usize>();
-                batch.records.push(copied.pass(partition.index.0, record));
+                batch.records.push(copied.pass(partition.index.0, record, has_notices));
             }
 
             if batch.records.len() > before
@@ -440,6 +468,10 @@ impl SourceTask {
 impl Source for SourceTask {
     fn poll(&mut self) -> Pending<'_, Result<SourceBatch>> {
         Box::pin(self.next_batch())
+    }
+
+    fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
     }
 
     fn annotate(&mut self, written: &Committed) -> Vec<OutgoingRecord> {
@@ -501,13 +533,14 @@ impl Copied {
     }
 
     /// Moves past a record, and returns its copy.
-    fn pass(&mut self, partition: i32, record: records::Record) -> Record {
+    fn pass(&mut self, partition: i32, record: records::Record, has_notices: bool) -> Record {
         let span = self.open.get_or_insert(Span { start: record.offset, end: 0, count: 0 });
         span.end = record.offset.saturating_add(1);
         span.count += 1;
         self.position = Position::Offset(Offset(span.end));
 
-        let headers = record.headers.into_iter().filter(|(key, _)| is_copied_header(key));
+        // Sinks must not wait for a truncation's notice if none follows.
+        let headers = record.headers.into_iter().filter(|(key, _)| has_notices || key != repair::ANNOUNCED_HEADER);
         Record {
             topic: Arc::clone(&self.remote),
             partition: Some(partition),

@@ -172,6 +172,9 @@ impl Writer<'_> {
             let has_more = batch.has_more;
             self.skip_unreadable(source, &batch.unreadable).await?;
             self.write(batch, source.take_repair_steps()).await?;
+            for notice in source.take_notices() {
+                self.relay_notice(notice).await?;
+            }
             self.maybe_report_skipped(source);
             if !self.is_commit_due(has_more) {
                 continue;

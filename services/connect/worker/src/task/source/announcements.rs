@@ -3,6 +3,8 @@
 use super::Writer;
 use crate::task::notice::{self, Begin, Notice};
 use crate::task::{Request, Run};
+use highwater_base::time::WallMs;
+use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::repair::{self, Provenance, Step};
 use highwater_connect_api::{Error, Record, Result, tolerates_errors};
 use std::sync::Arc;
@@ -29,7 +31,7 @@ impl Writer<'_> {
         self.wait_for_acknowledgements(0).await?;
         let partition = repair::partition_of(&topic);
         let topic = self.pipeline.route(topic)?.topic;
-        let Some(mut provenance) = end else {
+        let Some(provenance) = end else {
             let offset = Begin::find(self.admin()?, &topic).await?.print();
             self.stored.offsets.insert(partition.clone(), offset.clone());
             self.open.offsets.insert(partition, Some(offset));
@@ -40,7 +42,6 @@ impl Writer<'_> {
             Error::config(format_args!("the offset {partition} is missing or invalid"))
                 .with_remedy("Cancel the repair with `highwater connect snapshot --stop`, and request it again.")
         })?;
-        provenance.doubt = provenance.doubt.or(self.doubt_about(&topic).await?);
         self.announce_repair(&topic, begin, provenance).await
     }
 
@@ -51,12 +52,31 @@ impl Writer<'_> {
             return Ok(());
         }
 
+        self.publish(topic, [begin, end], provenance, None).await
+    }
+
+    /// Publishes a mirror's notice. It keeps its timestamp, as the copied records do.
+    pub(super) async fn relay_notice(&mut self, notice: repair::Notice) -> Result<()> {
+        let repair::Notice { topic, topic_id, begins, ends, provenance, timestamp } = notice;
+        let bounds = [begins, ends].map(|begins| Begin { topic_id: Some(topic_id.clone()), begins });
+        self.publish(&topic, bounds, provenance, Some(WallMs(timestamp))).await
+    }
+
+    async fn publish(
+        &mut self,
+        topic: &Arc<str>,
+        [begin, end]: [Begin; 2],
+        mut provenance: Provenance,
+        timestamp: Option<WallMs>,
+    ) -> Result<()> {
         self.authorize(topic).await?;
         let Run { host, recipe, .. } = self.run;
         notice::ensure_topic(self.admin()?, &recipe.settings).await?;
 
+        provenance.doubt = provenance.doubt.or(self.doubt_about(topic).await?);
         let notice = Notice::new((host.random() >> 11).cast_signed(), begin, end, provenance);
-        self.acknowledgement(self.producer.produce(vec![notice.record(topic)])).await.map(drop)
+        let record = OutgoingRecord { timestamp, ..notice.record(topic) };
+        self.acknowledgement(self.producer.produce(vec![record])).await.map(drop)
     }
 
     /// Why a topic may have wanted rows that a repair does not write again.

@@ -1,0 +1,71 @@
+//! Reads the notices of [repairs](highwater_connect_api::repair) in the source cluster.
+
+use std::collections::BTreeMap;
+
+use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::{Target, admin};
+use highwater_connect_api::repair::{self, Notice, Provenance};
+use highwater_connect_api::{Context, Result, TopicPartition};
+use highwater_wire::records::Record;
+use highwater_wire::{ErrorCode, Uuid};
+use serde_json::{Value, from_value};
+
+use crate::cluster::{Cluster, Side, check};
+use crate::reader::Reader;
+use crate::topics::no_result;
+
+/// The newest notice of each topic.
+pub(crate) struct Notices {
+    reader: Reader,
+    topic_id: Uuid,
+    position: i64,
+    /// By topic, each with its id.
+    pub newest: BTreeMap<String, (i64, Notice)>,
+}
+
+impl Notices {
+    pub fn new(context: &Context) -> Result<Self> {
+        let reader = Reader::new(context, Side::Source)?;
+        Ok(Self { reader, topic_id: Uuid::ZERO, position: 0, newest: BTreeMap::new() })
+    }
+
+    /// Reads what has been committed since the last call. A cluster without the topic has had no repair.
+    pub async fn catch_up(&mut self, source: &mut Cluster) -> Result<()> {
+        let mut described = source.call(Target::Any, admin::topics::describe([repair::TOPIC])).await?;
+        let topic = described.topics.pop().ok_or_else(no_result)?;
+        if topic.error_code == ErrorCode::UnknownTopicOrPartition.code() {
+            return Ok(());
+        }
+        check(topic.error_code, None).map_err(|error| Side::Source.blame(error.about(repair::TOPIC)))?;
+
+        if topic.topic_id != self.topic_id {
+            self.topic_id = topic.topic_id;
+            self.position = 0;
+        }
+        self.reader.open(&TopicPartition::new(repair::TOPIC, PartitionIndex(0)), self.position..i64::MAX);
+        while let Some(record) = self.reader.next().await? {
+            if let Some((id, notice)) = parse(&record) {
+                self.newest.insert(notice.topic.to_string(), (id, notice));
+            }
+        }
+        self.position = self.reader.position();
+        Ok(())
+    }
+}
+
+/// `None` for other records, such as the receipts of sinks.
+fn parse(record: &Record) -> Option<(i64, Notice)> {
+    let value: Value = serde_json::from_slice(record.value.as_ref()?).ok()?;
+    let notice = Notice {
+        topic: str::from_utf8(record.key.as_ref()?).ok()?.into(),
+        topic_id: value["topic_id"].as_str()?.to_owned(),
+        begins: from_value(value["begins"].clone()).ok()?,
+        ends: from_value(value["ends"].clone()).ok()?,
+        provenance: Provenance {
+            source: value["source"].as_object()?.clone(),
+            doubt: value["doubt"].as_str().map(str::to_owned),
+        },
+        timestamp: record.timestamp,
+    };
+    Some((value["id"].as_i64()?, notice))
+}

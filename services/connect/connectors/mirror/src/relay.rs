@@ -1,0 +1,283 @@
+//! Gives the readers of a copy the notices of its topic's [repairs](highwater_connect_api::repair).
+//!
+//! * The task that has partition 0 relays a topic's notices. The offset syncs tell it how far the other tasks are.
+//! * A notice is relayed once all partitions are copied up to its ends. Until then no newer one replaces it, so
+//!   frequent repairs cannot starve a copy that lags.
+//! * A notice is dropped if the copy may lack some of the repair's records, since sinks would delete their rows.
+//! * The work is done in *rounds*, while the task waits for records. No failure of a round holds up any record.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::Duration;
+
+use highwater_base::ids::PartitionIndex;
+use highwater_connect_api::repair::{self, Notice};
+use highwater_connect_api::{
+    AclOperation, Context, Error, ErrorKind, Need, Object, Pending, Permit, Result, SourceOffset, SourceOffsets,
+    SourcePartition, TopicPartition, WarningKind, Warnings,
+};
+use highwater_wire::records::Record;
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::bounds::Bounds;
+use crate::cluster::Cluster;
+use crate::naming::Naming;
+use crate::notices::Notices;
+use crate::replica::TopicIds;
+use crate::sync_reader::SyncReader;
+
+const ROUND_INTERVAL: Duration = Duration::from_secs(2);
+/// The same after a denial, which the source's brokers log.
+const DENIED_INTERVAL: Duration = Duration::from_secs(60);
+/// The field of the source partition that has the last notice of a topic.
+const PARTITION_FIELD: &str = "repairs_of";
+
+/// The source topics whose partition 0 a task has.
+type Topics = Rc<BTreeMap<String, TopicIds>>;
+
+/// The task's side of the rounds.
+pub(crate) struct Relay {
+    round: Pending<'static, Box<Translator>>,
+    topics: Topics,
+    warnings: Warnings,
+    /// Why the notices could not be read the last time.
+    failure: Option<Error>,
+    /// Whether the task has met a record of a captured table. Other topics have no notices to miss.
+    has_captured: bool,
+    outcomes: Vec<Outcome>,
+}
+
+/// The state that a round hands on to the next.
+struct Translator {
+    source: Cluster,
+    naming: Naming,
+    permit: Permit,
+    notices: Notices,
+    syncs: SyncReader,
+    bounds: Bounds,
+    /// The offset of each topic's last notice that is relayed or dropped.
+    settled: SourceOffsets,
+    /// By topic, each with its id.
+    waiting: BTreeMap<String, (i64, Notice)>,
+    failure: Option<Error>,
+    outcomes: Vec<Outcome>,
+}
+
+/// What has become of a notice, and the offset that records it.
+pub(crate) struct Outcome {
+    pub offset: SourceOffset,
+    /// `None` if it is dropped.
+    pub notice: Option<Notice>,
+}
+
+enum Verdict {
+    Wait,
+    Relay(Notice),
+    Drop,
+}
+
+impl Relay {
+    /// `None` if no offset syncs say where the records are. `permit` is that of the target.
+    pub async fn start(context: &Context, offsets: &SourceOffsets, permit: Permit) -> Result<Option<Self>> {
+        let config = &context.config;
+        let has_transforms = config.properties().get("transforms").is_some_and(|names| !names.trim().is_empty());
+        if context.is_trial || has_transforms || !config.boolean("emit.offset-syncs.enabled") {
+            return Ok(None);
+        }
+
+        let naming = Naming::new(config);
+        let settled = offsets.iter().filter(|(partition, _)| Self::owns(partition));
+        let mut translator = Box::new(Translator {
+            source: Cluster::source(context)?,
+            permit,
+            notices: Notices::new(context)?,
+            syncs: SyncReader::new(context, &naming)?,
+            bounds: Bounds::new(context)?,
+            naming,
+            settled: settled.map(|(partition, offset)| (partition.clone(), offset.clone())).collect(),
+            waiting: BTreeMap::new(),
+            failure: None,
+            outcomes: Vec::new(),
+        });
+
+        // A denial has to be known before the first truncation is copied.
+        translator.failure = translator.notices.catch_up(&mut translator.source).await.err();
+        Ok(Some(Self {
+            failure: translator.failure.clone(),
+            round: Box::pin(async { translator }),
+            topics: Topics::default(),
+            warnings: context.warnings.clone(),
+            has_captured: false,
+            outcomes: Vec::new(),
+        }))
+    }
+
+    /// Whether a source partition is one of a relay's.
+    pub fn owns(partition: &SourcePartition) -> bool {
+        partition.fields().contains_key(PARTITION_FIELD)
+    }
+
+    /// Takes the partitions that the task copies.
+    pub fn set_partitions(&mut self, partitions: &BTreeMap<TopicPartition, TopicIds>) {
+        let first = partitions.iter().filter(|(partition, _)| partition.index.0 == 0);
+        self.topics = Rc::new(first.map(|(partition, ids)| (partition.topic.clone(), *ids)).collect());
+    }
+
+    pub fn note_records(&mut self, records: &[Record]) {
+        let is_captured = |record: &Record| record.headers.iter().any(|(key, _)| key == repair::COLUMNS_HEADER);
+        if !self.has_captured && records.iter().any(is_captured) {
+            self.has_captured = true;
+            self.report_failure();
+        }
+    }
+
+    pub fn is_denied(&self) -> bool {
+        self.failure.as_ref().is_some_and(is_denial)
+    }
+
+    /// Works for as long as it is polled. The next call continues the round.
+    pub async fn run(&mut self) -> Infallible {
+        loop {
+            let mut translator = (&mut self.round).await;
+            self.failure = translator.failure.clone();
+            self.outcomes.append(&mut translator.outcomes);
+            self.report_failure();
+            self.round = Box::pin(translator.run_round(Rc::clone(&self.topics)));
+        }
+    }
+
+    pub fn take_outcomes(&mut self) -> Vec<Outcome> {
+        std::mem::take(&mut self.outcomes)
+    }
+
+    fn report_failure(&self) {
+        match self.failure.as_ref().filter(|_| self.has_captured) {
+            Some(error) => report_delay(&self.warnings, repair::TOPIC, error),
+            None => self.warnings.clear(WarningKind::Other, repair::TOPIC),
+        }
+    }
+}
+
+impl Translator {
+    async fn run_round(mut self: Box<Self>, topics: Topics) -> Box<Self> {
+        sleep(if self.failure.as_ref().is_some_and(is_denial) { DENIED_INTERVAL } else { ROUND_INTERVAL }).await;
+        self.failure = self.notices.catch_up(&mut self.source).await.err();
+
+        for (topic, ids) in topics.iter() {
+            let Some((id, notice)) = self.waiting.remove(topic).or_else(|| self.notices.newest.remove(topic)) else {
+                continue;
+            };
+            if let Err(error) = self.handle(id, &notice, *ids).await {
+                report_delay(&self.source.warnings, &subject(topic), &error);
+                self.waiting.insert(topic.clone(), (id, notice));
+            }
+        }
+        self
+    }
+
+    async fn handle(&mut self, id: i64, notice: &Notice, ids: TopicIds) -> Result<()> {
+        let topic = &*notice.topic;
+        let partition = SourcePartition::new([("cluster", &*self.naming.source), (PARTITION_FIELD, topic)]);
+        let offset = Object::from_iter([
+            ("id".to_owned(), json!(id.to_string())),
+            ("target_topic_id".to_owned(), json!(ids.target.to_string())),
+        ]);
+        if self.settled.get(&partition) == Some(&offset) {
+            return Ok(());
+        }
+
+        // The notice is for an earlier topic of this name, or for a later one that the task has yet to find.
+        if notice.topic_id != ids.source.to_string() {
+            self.notices.newest.entry(topic.to_owned()).or_insert_with(|| (id, notice.clone()));
+            return Ok(());
+        }
+
+        let verdict = self.translate(notice, ids).await?;
+        self.source.warnings.clear(WarningKind::Other, &subject(topic));
+        let notice = match verdict {
+            Verdict::Wait => {
+                self.waiting.insert(topic.to_owned(), (id, notice.clone()));
+                return Ok(());
+            }
+            Verdict::Relay(translated) => Some(translated),
+            Verdict::Drop => None,
+        };
+        self.settled.insert(partition.clone(), offset.clone());
+        self.outcomes.push(Outcome { offset: SourceOffset { partition, offset: Some(offset) }, notice });
+        Ok(())
+    }
+
+    async fn translate(&mut self, notice: &Notice, ids: TopicIds) -> Result<Verdict> {
+        let remote = self.naming.remote(&notice.topic);
+        self.permit.require(Need::topic(AclOperation::Read, &self.syncs.partition.topic)).await?;
+        self.permit.require(Need::topic(AclOperation::Read, &remote)).await?;
+        self.syncs.catch_up().await?;
+
+        // A partition that was added during the repair begins at 0.
+        let mut repaired = BTreeMap::new();
+        for ((index, end), begin) in (0..).zip(&notice.ends).zip(notice.begins.iter().chain(std::iter::repeat(&0))) {
+            repaired.insert(TopicPartition::new(&*notice.topic, PartitionIndex(index)), *begin..*end);
+        }
+
+        let mut ends = Vec::new();
+        for (source, offsets) in &repaired {
+            let interval = self.syncs.syncs.interval(source, offsets.end, ids.target);
+            let Some(end) = self.bounds.find_end(source, offsets.end, interval).await? else {
+                return Ok(Verdict::Wait);
+            };
+            ends.push(end);
+        }
+
+        let mut begins = Vec::new();
+        let mut is_complete = true;
+        for ((source, offsets), end) in repaired.iter().zip(&ends) {
+            let copy = TopicPartition::new(&*remote, source.index);
+            let interval = self.syncs.syncs.interval(source, offsets.start, ids.target);
+            let found = self.bounds.find_begin([source, &copy], offsets.clone(), interval, *end).await?;
+            let Some(begin) = found else { return Ok(Verdict::Wait) };
+            is_complete &= begin.is_confirmed;
+            begins.push(begin.offset);
+        }
+
+        // The search cannot tell expired records from compacted ones.
+        let log_starts = self.source.log_starts_of(&notice.topic, repaired.keys()).await?;
+        for (source, offsets) in &repaired {
+            let Some(log_start) = log_starts.get(source) else { return Ok(Verdict::Wait) };
+            is_complete &= *log_start <= offsets.start;
+        }
+
+        let warnings = &self.source.warnings;
+        if !is_complete {
+            // Without earlier records, the copy has no extra rows.
+            if begins.iter().any(|begin| *begin > 0) {
+                report_loss(warnings, &notice.topic);
+            }
+            return Ok(Verdict::Drop);
+        }
+        warnings.resolve(WarningKind::LostInput, &subject(&notice.topic));
+        let topic_id = ids.target.to_string();
+        Ok(Verdict::Relay(Notice { topic: remote.into(), topic_id, begins, ends, ..notice.clone() }))
+    }
+}
+
+fn is_denial(error: &Error) -> bool {
+    error.kind == ErrorKind::Config
+}
+
+fn subject(topic: &str) -> String {
+    format!("repairs of {topic}")
+}
+
+fn report_delay(warnings: &Warnings, subject: &str, error: &Error) {
+    warnings.raise(WarningKind::Other, subject, format_args!("repairs of captured tables are not copied: {error}"));
+}
+
+fn report_loss(warnings: &Warnings, topic: &str) {
+    let message = format!(
+        "A repair of {topic} is not copied, since a cluster lacks its first records. The copy's readers may keep extra \
+         rows. In the source, run `highwater connect snapshot CONNECTOR TABLE --repair`."
+    );
+    warnings.raise_lasting(WarningKind::LostInput, &subject(topic), message);
+}
