@@ -11,7 +11,8 @@ import psycopg
 from capture import Capture
 from confluent_kafka import Consumer, TopicPartition
 from harness import wait_for
-from servers import SMALL_COMMITS
+from incremental import command
+from servers import SMALL_COMMITS, consume
 
 # Two thirds of the numbers below this have a row at first, which is more than one chunk.
 NUMBERS = 90_000
@@ -204,6 +205,39 @@ def interrupt(it: Capture, keys: dict | None = None) -> None:
     assert len(it.events("first")) < 40000, "the kill has missed the first table"
 
 
+def migrate_outbox_ahead_of_the_snapshot(it: Capture, migration: str) -> None:
+    """The outbox is small, and the stream has sent its only event."""
+    it.sql(f"""{FIRST_TABLE};
+               CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload text)""")
+    interrupt(it, {"transforms": "box", "transforms.box.type": "io.debezium.transforms.outbox.EventRouter",
+                   "transforms.box.predicate": "box", "predicates": "box", "predicates.box.pattern": ".*outbox",
+                   "predicates.box.type": "org.apache.kafka.connect.transforms.predicates.TopicNameMatches"})
+    it.sql("INSERT INTO outbox VALUES (1, 'order', 'a', 'event')")
+    it.worker.start()
+    wait_for("the stored key", lambda: "streamed_page" in str(it.worker.call("GET", "/connectors/db/offsets")))
+    it.worker.kill()
+    assert len(it.events("first")) < 40000, "the kill has missed the first table"
+
+    it.sql(migration)
+    it.worker.start()
+
+
+def an_outbox_with_a_new_key_is_read_again_only_with_consent(it: Capture) -> None:
+    migration = "ALTER TABLE outbox DROP CONSTRAINT outbox_pkey, ADD PRIMARY KEY (aggregateid, id)"
+    migrate_outbox_ahead_of_the_snapshot(it, migration)
+    it.expect_failure("would repeat events of the outbox public.outbox")
+    assert len(consume(it.bootstrap, "outbox.event.order")) == 1
+
+    command(it, "public.outbox")
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+
+
+def an_outbox_with_a_wider_key_is_not_read_again(it: Capture) -> None:
+    migrate_outbox_ahead_of_the_snapshot(it, "ALTER TABLE outbox ALTER id TYPE bigint, ADD note text")
+    wait_for(lambda: f"end of the snapshot: {it.worker.status('db')}", lambda: not position(it), 120)
+    assert len(consume(it.bootstrap, "outbox.event.order")) == 1
+
+
 def the_last_rows_have_their_marks_although_new_rows_follow(it: Capture) -> None:
     """The new rows of `orders` fill more than one query, and `outbox` has no others."""
     it.sql(f"""{FIRST_TABLE}; CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2);
@@ -379,4 +413,5 @@ CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_whi
           an_insert_that_is_visible_before_an_earlier_commit_is_sent_once,
           a_view_is_dropped_if_it_lacks_a_commit_that_is_too_large_to_hold,
           new_rows_are_sent_once_whatever_their_key_and_despite_migrations,
+          an_outbox_with_a_new_key_is_read_again_only_with_consent, an_outbox_with_a_wider_key_is_not_read_again,
           a_key_that_is_used_again_does_not_mix_up_large_values]

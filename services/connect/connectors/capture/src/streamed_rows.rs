@@ -74,6 +74,11 @@ impl StreamedRows {
         self.tables.get(table).is_some_and(|slots| !slots.used.is_empty())
     }
 
+    /// The tables of which any row is remembered.
+    pub fn tables(&self) -> impl Iterator<Item = &str> {
+        self.tables.keys().map(String::as_str).filter(|table| self.has_table(table))
+    }
+
     /// Whether the stream has sent a row's insert.
     pub fn contains(&self, table: &str, row: &str) -> bool {
         self.tables.get(table).is_some_and(|slots| slots.used.contains_key(&digest_of(row)))

@@ -256,7 +256,7 @@ impl<'w> Writer<'w> {
             return Ok(());
         }
 
-        self.shared.streamed.forget(&table.id);
+        self.shared.streamed.retain(|id| Table::oid_of(id) != Some(oid));
         let header = self.shared.incremental.note_truncation(&table.name(), self.out.len());
         if !is_skipped {
             self.push(table, "t", Data::NULL, [Value::Null, Value::Null]).headers.extend(header);

@@ -276,6 +276,12 @@ impl Slice {
         }
 
         let reader = Reader::new(listed, &shape, &mut self.connection, shared).await?;
+        // A row is recognized only by the key with which it was streamed, and a migration may have converted that.
+        let is_unmatched = |id: &str| Table::oid_of(id) == Some(listed.oid) && (is_outdated || id != reader.table.id);
+        if shared.streamed.tables().any(is_unmatched) {
+            shared.incremental.check_repeat(&reader.table.name(), "its key or its rows were migrated")?;
+        }
+
         if is_outdated && progress.is_repeat {
             self.remove_outdated_rows(&reader, shared, batch);
         }
@@ -376,7 +382,7 @@ impl Slice {
         }
 
         progress.advance(&self.view, Cursor { table: scan.rank, key: None });
-        shared.streamed.retain(|id| id.parse().is_ok_and(|oid| progress.rank(oid) > scan.rank));
+        shared.streamed.retain(|id| Table::oid_of(id).is_some_and(|oid| progress.rank(oid) > scan.rank));
         Ok(())
     }
 

@@ -28,7 +28,7 @@ const OUT_OF_RANGE_REMEDY: &str = "For a number, set decimal.handling.mode=strin
 
 /// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
-    /// The OID as text, which survives a rename.
+    /// The OID and the numbers of the columns that identify a row. It survives a rename, but no new key.
     pub id: String,
     pub relation: Relation,
     pub collection: Collection,
@@ -102,6 +102,13 @@ impl Table {
         let has_unique_rows = has_own_key || table.definitions.iter().any(|column| column.order_position.is_some());
         let is_key_logged = !table.key.is_empty() && table.key.iter().all(|column| column.is_identity);
         table.is_keyed = has_unique_rows && is_key_logged;
+
+        // The offsets of earlier versions have rows under the OID alone.
+        if !shared.streamed.has_table(&table.id) {
+            for (number, _) in table.identifying_columns().unwrap_or_default() {
+                table.id += &format!(" {number}");
+            }
+        }
 
         if settings.config.boolean("extended.headers.enabled") {
             table.collection.columns_header = table.describe_columns(&layout, &description.types);
@@ -203,6 +210,13 @@ impl Table {
 
     /// A text that identifies a row in the stream and in the snapshot, if both have all columns of the unique key.
     pub fn row_id(&self, row: &[Cell]) -> Option<String> {
+        let part = |(number, index): (i16, usize)| Some(format!("{number} {}", row[index].text()?));
+        let parts: Vec<_> = self.identifying_columns()?.into_iter().map(part).collect::<Option<_>>()?;
+        (!parts.is_empty()).then(|| parts.join("\0"))
+    }
+
+    /// The number and the index of each column of a [row's id](Self::row_id).
+    fn identifying_columns(&self) -> Option<Vec<(i16, usize)>> {
         let numbers = self.numbers.as_ref()?;
         let mut indexes = Vec::new();
         for column in self.definitions.iter().filter(|column| column.order_position.is_some()) {
@@ -212,10 +226,12 @@ impl Table {
         if indexes.is_empty() && self.is_keyed {
             indexes.extend(self.key.iter().map(|column| column.index));
         }
+        Some(indexes.into_iter().map(|index| (numbers[index], index)).collect())
+    }
 
-        let part = |index: usize| Some(format!("{} {}", numbers[index], row[index].text()?));
-        let parts: Vec<_> = indexes.into_iter().map(part).collect::<Option<_>>()?;
-        (!parts.is_empty()).then(|| parts.join("\0"))
+    /// The OID in an [id](Self::id).
+    pub fn oid_of(id: &str) -> Option<u32> {
+        id.split(' ').next()?.parse().ok()
     }
 
     /// Whether the stream has sent a row's insert ahead of the first snapshot.
