@@ -2,6 +2,8 @@
 
 import json
 import signal
+import time
+from contextlib import closing
 
 import psycopg
 from capture import Capture, on_postgres18
@@ -98,6 +100,29 @@ def the_slot_keeps_a_delete_until_the_statistics_have_it(it: Capture) -> None:
         it.expect_failure("rows of public.t were updated or deleted")
 
 
+def the_slot_keeps_the_delete_of_a_session_that_stays_busy(it: Capture) -> None:
+    """The slot moved on after 15 s, and the crash then lost the count. Other sessions do not hold it."""
+    def is_confirmed() -> bool:
+        return bool(it.sql("SELECT 1 FROM pg_replication_slots WHERE confirmed_flush_lsn >= %s", [end]))
+
+    start_without_identity(it)
+    with it.load(lambda connection: connection.execute("SELECT pg_sleep(0.02)")):
+        [(end,)] = it.sql("SELECT pg_current_wal_lsn()")
+        wait_for("confirmation", is_confirmed)
+
+    with closing(psycopg.connect(it.database.uri, autocommit=True)) as application:
+        application.execute("BEGIN; DELETE FROM t; INSERT INTO t VALUES (2); COMMIT; BEGIN")
+        it.expect("t", [("r", 1), ("c", 2)])
+        [(end,)] = it.sql("SELECT pg_current_wal_lsn()")
+
+        # That is two delays of a report.
+        deadline = time.monotonic() + 35
+        wait_for("the delay", lambda: is_confirmed() or time.monotonic() > deadline, interval=1)
+        assert not is_confirmed()
+        crash(it)
+    it.expect_failure("rows of public.t were updated or deleted")
+
+
 def a_server_that_does_not_count_hides_no_delete(it: Capture) -> None:
     it.sql("ALTER DATABASE postgres SET track_counts = off")
     start_without_identity(it)
@@ -181,7 +206,7 @@ def a_key_that_loses_digits_stops_capture(it: Capture) -> None:
 
 CHECKS = [an_update_without_an_identity_stops_capture, lost_statistics_hide_no_update,
           the_slot_keeps_a_delete_until_the_statistics_have_it, a_server_that_does_not_count_hides_no_delete,
-          an_identity_with_a_virtual_column_counts_as_none,
+          the_slot_keeps_the_delete_of_a_session_that_stays_busy, an_identity_with_a_virtual_column_counts_as_none,
           a_row_that_would_lack_a_generated_column_stops_capture, a_generated_column_is_read_if_there_is_no_stream,
           a_column_list_may_leave_a_generated_column_out, unknown_types_are_sent_as_text,
           a_key_that_loses_digits_stops_capture]

@@ -14,6 +14,7 @@
 
 mod catalog;
 mod changes;
+mod clearance;
 mod connection;
 mod envelope;
 mod exclusions;

@@ -3,16 +3,15 @@
 //! The server's statistics count them, but a crash, a failover or a reset loses the counts, and `track_counts` turns them
 //! off. The WAL has them too, and is searched in those cases, which costs a second decoding.
 //!
-//! * While such a table is captured, the slot keeps the WAL for which the statistics have not yet vouched.
+//! * While such a table is captured, the slot keeps the WAL for which the statistics have not yet
+//!   [vouched](crate::clearance).
 //! * Counts are compared only within one *epoch*, which is a time without a loss of the statistics.
 //!
 //! Sources: PostgreSQL's "The Cumulative Statistics System" and "test_decoding".
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use highwater_connect_api::{Context, Result};
-use tokio::time::Instant;
 
 use crate::catalog::{self, Listed};
 use crate::connection::{Connection, malformed};
@@ -20,8 +19,6 @@ use crate::pgoutput::Lsn;
 use crate::settings::Settings;
 use crate::shape::Shape;
 
-/// A session that has become idle reports its counts after 10 s.
-const REPORT_DELAY: Duration = Duration::from_secs(15);
 /// The epoch of a server that does not count.
 const UNCOUNTED: &str = "off";
 /// The server stores the result of each step of a search, which ends with the transaction that reaches this size.
@@ -36,14 +33,6 @@ pub struct Statistics {
     pub epoch: String,
     /// They include transactions that were rolled back.
     counts: BTreeMap<u32, u64>,
-}
-
-/// How far the slot may advance without giving up WAL that a search could need.
-#[derive(Default)]
-pub struct Clearance {
-    pub lsn: Lsn,
-    /// The next position, and when it was the end of the WAL.
-    candidate: Option<(Lsn, Instant)>,
 }
 
 impl Statistics {
@@ -78,21 +67,6 @@ impl Statistics {
     /// Whether the counts have everything since a reading in the `earlier` epoch.
     pub fn continues(&self, earlier: Option<&str>) -> bool {
         self.epoch != UNCOUNTED && earlier == Some(&self.epoch)
-    }
-}
-
-impl Clearance {
-    /// Notes that the statistics have shown no missed write when the WAL ended at `end`.
-    pub fn note_statistics(&mut self, end: Lsn, now: Instant) {
-        if let Some((lsn, _)) = self.candidate.take_if(|(_, since)| now >= *since + REPORT_DELAY) {
-            self.advance(lsn);
-        }
-        self.candidate.get_or_insert((end, now));
-    }
-
-    /// Notes that no write before `lsn` was missed.
-    pub fn advance(&mut self, lsn: Lsn) {
-        self.lsn = self.lsn.max(lsn);
     }
 }
 
@@ -149,19 +123,4 @@ pub async fn search(tables: &[u32], end: Lsn, settings: &Settings, context: &Con
 
 fn captured_operations(settings: &Settings) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     OPERATIONS.into_iter().filter(|(code, _, _)| !settings.common.skips(code))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_position_is_cleared_once_its_writes_would_have_been_counted() {
-        let start = Instant::now();
-        let mut clearance = Clearance::default();
-        for (seconds, end, cleared) in [(0, 10, 0), (10, 20, 0), (20, 30, 10), (30, 40, 10), (40, 50, 30)] {
-            clearance.note_statistics(Lsn(end), start + Duration::from_secs(seconds));
-            assert_eq!(clearance.lsn, Lsn(cleared));
-        }
-    }
 }

@@ -12,6 +12,7 @@ use highwater_connect_net::warn_while_stalled;
 use postgres_protocol::escape::escape_literal;
 
 use crate::catalog::{self, Listed, Scope};
+use crate::clearance::BusySessions;
 use crate::connection::{Connection, LOCK_TIMEOUT};
 use crate::exclusions;
 use crate::missed_writes::{self, Statistics};
@@ -35,6 +36,8 @@ pub struct Survey {
     memberships: BTreeMap<u32, Vec<u32>>,
     schema_memberships: BTreeMap<u32, Vec<String>>,
     pub statistics: Statistics,
+    /// As of before the statistics. They are read only if a table lacks a replica identity.
+    pub sessions: Option<BusySessions>,
     /// The OIDs of the columns' types that have no mapping of their own.
     unknown_types: BTreeSet<u32>,
 }
@@ -45,11 +48,13 @@ pub type Problems = BTreeMap<String, Error>;
 impl Survey {
     /// Reads the catalog, and shows what is not captured together with `problems`.
     pub async fn take(shared: &mut Shared, mut problems: Problems) -> Result<Self> {
-        let Shared { connection, settings, publications, context, incremental, .. } = shared;
+        let Shared { connection, settings, publications, context, incremental, history, .. } = shared;
         let position = "SELECT pg_current_wal_insert_lsn()";
         let start = connection.query_one(position).await?.parse(0)?;
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
+        let lacks_identity = history.shapes().any(|shape| missed_writes::are_possible(shape, settings));
+        let sessions = if lacks_identity { Some(BusySessions::read(connection).await?) } else { None };
         let statistics = Statistics::read(connection, settings, &published).await?;
         let shapes = Shape::read(connection, settings, published.iter().map(|table| table.oid)).await?;
 
@@ -93,7 +98,7 @@ impl Survey {
         for (table, problem) in &problems {
             context.warnings.raise(WarningKind::UncapturedTable, table, problem);
         }
-        Ok(Self { start, end, shapes, late, memberships, schema_memberships, statistics, unknown_types })
+        Ok(Self { start, end, shapes, late, memberships, schema_memberships, statistics, sessions, unknown_types })
     }
 
     /// Adds the tables that the history lacks, without waiting for the stream. `gap` is why they need a snapshot.
@@ -152,20 +157,22 @@ impl Survey {
         self.statistics.continues(epoch) && self.lacking_identity(&shared.settings).all(is_unchanged)
     }
 
-    /// The tables with missed writes according to the WAL, or `None` if the statistics can tell.
-    pub async fn search_writes(&self, shared: &Shared, epoch: Option<&str>) -> Result<Option<BTreeSet<u32>>> {
+    /// Whether the statistics have lost counts since the history's, which are from `epoch`.
+    pub fn has_lost_counts(&self, shared: &Shared, epoch: Option<&str>) -> bool {
+        // A count also falls when a partition is dropped, which could hide the writes to the others.
+        let has_fallen = |shape: &Shape| self.statistics.count(shape.oid) < known_count(shape, shared);
+        !self.statistics.continues(epoch) || self.lacking_identity(&shared.settings).any(has_fallen)
+    }
+
+    /// The tables with missed writes according to the WAL, or `None` if no table can have any.
+    pub async fn search_writes(&self, shared: &Shared) -> Result<Option<BTreeSet<u32>>> {
         let Shared { settings, context, .. } = shared;
         let shapes: Vec<_> = self.lacking_identity(settings).collect();
         let Some(first) = shapes.first() else { return Ok(None) };
 
-        // A count also falls when a partition is dropped, which could hide the writes to the others.
-        let has_fallen = shapes.iter().any(|shape| self.statistics.count(shape.oid) < known_count(shape, shared));
-        if self.statistics.continues(epoch) && !has_fallen {
-            return Ok(None);
-        }
-
         let name = first.qualified_name();
-        let purpose = format!("the WAL for updates of {name}, which has no replica identity and no statistics");
+        let purpose =
+            format!("the WAL for updates of {name}, which has no replica identity and no reliable statistics");
         let tables: Vec<_> = shapes.iter().map(|shape| shape.oid).collect();
         let search = missed_writes::search(&tables, self.end, settings, context);
         let found = warn_while_stalled(&context.warnings, &name, format!("The task searches {purpose}."), search).await;

@@ -18,10 +18,11 @@ use highwater_connect_capture::{Batch, Heartbeats, Namesakes, StreamedRows, now_
 use tokio::time::{Instant, sleep};
 
 use crate::catalog::{self, Listed, Scope};
+use crate::clearance::Clearance;
 use crate::connection::Connection;
 use crate::envelope::Envelopes;
 use crate::history::History;
-use crate::missed_writes::{self, Clearance};
+use crate::missed_writes;
 use crate::offset::{Offset, Partial};
 use crate::pgoutput::Lsn;
 use crate::publication::Publications;
@@ -34,6 +35,8 @@ use crate::survey::{self, Survey};
 const POLL_WAIT: Duration = Duration::from_secs(1);
 /// The most slices whose views the offset holds.
 const SLICES_MAX: usize = 64;
+/// The subject of the warning about WAL that is given up without a search.
+const BUSY_SESSION: &str = "busy session";
 
 /// The running task.
 pub struct Capture {
@@ -317,14 +320,14 @@ impl Capture {
     /// Applies the last survey once the stream has reached it.
     async fn maybe_apply_survey(&mut self) -> Result<()> {
         let Some(mut survey) = self.survey.take_if(|survey| survey.end <= self.offset.resume) else { return Ok(()) };
+        let searched = self.maybe_search_writes(&survey).await?;
         let shared = &mut self.shared;
-        let searched = survey.search_writes(shared, self.offset.statistics_epoch.as_deref()).await?;
         survey.apply(shared);
         self.offset.statistics_epoch = Some(survey.statistics.epoch.clone());
 
         if let Some(written) = searched {
             if written.is_empty() {
-                self.clearance.advance(survey.end);
+                self.clearance.advance(survey.end, survey.sessions.take().unwrap_or_default());
             }
             for table in written {
                 shared.history.note_missed_writes(table);
@@ -334,6 +337,25 @@ impl Capture {
         self.failure = survey.check_writes(shared).err();
         self.advance_slot();
         Ok(())
+    }
+
+    /// The tables with missed writes according to the WAL, or `None` if the statistics can tell.
+    async fn maybe_search_writes(&self, survey: &Survey) -> Result<Option<BTreeSet<u32>>> {
+        if survey.has_lost_counts(&self.shared, self.offset.statistics_epoch.as_deref()) {
+            return survey.search_writes(&self.shared).await;
+        }
+        if !self.clearance.is_overdue(Instant::now()) {
+            return Ok(None);
+        }
+
+        // The counts are only late, which is no reason to stop or to let the WAL fill the server's disk.
+        let warnings = &self.shared.context.warnings;
+        let outcome = survey.search_writes(&self.shared).await;
+        match &outcome {
+            Ok(_) => warnings.clear(WarningKind::Other, BUSY_SESSION),
+            Err(error) => warnings.raise(WarningKind::Other, BUSY_SESSION, error),
+        }
+        Ok(Some(outcome.ok().flatten().unwrap_or_default()))
     }
 
     async fn maybe_survey(&mut self, now: Instant) {
@@ -355,8 +377,11 @@ impl Capture {
         match survey {
             Ok(survey) => {
                 warnings.clear(WarningKind::StalledInput, "catalog");
-                if self.failure.is_none() && survey.rules_out_writes(shared, self.offset.statistics_epoch.as_deref()) {
-                    self.clearance.note_statistics(survey.end, Instant::now());
+                if let Some(sessions) = &survey.sessions
+                    && self.failure.is_none()
+                    && survey.rules_out_writes(shared, self.offset.statistics_epoch.as_deref())
+                {
+                    self.clearance.note_statistics(survey.end, sessions, Instant::now());
                 }
 
                 // A stream that stays behind would never reach the newest survey.
