@@ -1,6 +1,7 @@
 """A topic mirrors its table, if necessary after a repair, or else the task stops."""
 
 from capture import ITEMS, Capture
+from databases import MySql8
 from servers import consume
 
 
@@ -68,10 +69,40 @@ def a_shared_topic_stops_the_task(it):
     it.wait("the row", lambda: len(it.events("__")) == 1)
 
 
-def a_label_that_the_server_cannot_describe_raises_a_warning(it):
-    it.sql("CREATE TABLE moods (id int PRIMARY KEY, mood enum('fine', '😀'))")
+MOODS = """CREATE TABLE moods (id int PRIMARY KEY, mood enum('fine', '😀', 'why?', '😢'), tags set('a🍎', 'b', 'c?'))
+           COLLATE utf8mb4_bin"""
+
+
+def labels_with_emojis_and_question_marks_are_exact(it: Capture) -> None:
+    """The servers describe both alike."""
+    it.sql(MOODS, "INSERT INTO moods VALUES (1, '😀', 'a🍎,c?')")
     it.start()
-    it.expect_status("moods.mood has a label with ?")
+    it.catch_up()
+    it.sql("INSERT INTO moods VALUES (2, '😢', 'a🍎'), (3, 'why?', 'b,c?')")
+    it.expect_equal("moods")
+
+    with it.stopped():
+        it.sql("INSERT INTO moods VALUES (4, '😀', '')")
+    it.expect_equal("moods")
+    assert not it.repairs("moods")
+
+
+def labels_are_read_with_select_or_their_values_name_the_grant(it: Capture) -> None:
+    """Only MySQL 8 needs the grant. Values without a doubtful label pass meanwhile."""
+    user = "moody@'127.0.0.1'"
+    it.sql(MOODS.replace(", '😢'", ""), f"CREATE USER {user} IDENTIFIED BY 'secret'", f"GRANT SELECT ON * TO {user}",
+           f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}",
+           "INSERT INTO moods VALUES (1, 'why?', 'c?')")
+    it.start({"database.user": "moody"})
+    it.catch_up()
+    it.sql("INSERT INTO moods VALUES (2, 'fine', 'b')")
+    it.expect_equal("moods")
+
+    it.sql("INSERT INTO moods VALUES (3, '😀', 'c?')")
+    if isinstance(it.server, MySql8):
+        it.expect_status("FAILED", "moods.", "CREATE TEMPORARY TABLES")
+        it.sql(f"GRANT CREATE TEMPORARY TABLES ON * TO {user}")
+    it.expect_equal("moods")
 
 
 def an_excluded_column_stays_hidden_when_renamed(it):
@@ -176,7 +207,9 @@ def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
     it.expect_equal("items")
 
 
-CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
+LABEL_CHECKS = [labels_with_emojis_and_question_marks_are_exact,
+                labels_are_read_with_select_or_their_values_name_the_grant]
+CHECKS = [*LABEL_CHECKS,
           ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,
           ddl_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_is_read, a_shared_topic_stops_the_task,

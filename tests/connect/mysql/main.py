@@ -1,4 +1,7 @@
-"""Runs each check on both servers. The checks share the processes, and each has a database and a connector."""
+"""Runs each check on both servers, and some on MySQL 8.
+
+The checks share the processes, and each has a database and a connector.
+"""
 
 import sys
 import time
@@ -14,7 +17,7 @@ import operation
 import snapshot
 import stream
 from capture import WORKER, Capture
-from databases import BinlogMariaDb, MySql
+from databases import BinlogMariaDb, MySql, MySql8
 from harness import Broker
 from servers import Worker
 
@@ -39,8 +42,8 @@ def main():
     words = sys.argv[1:] or [""]
     outcomes = []
     with Broker() as broker, Worker(broker.bootstrap, WORKER) as worker:
-        for kind in (BinlogMariaDb, MySql):
-            checks = [check for check in CHECKS if any(word in f"{kind.__name__}:{check.__name__}" for word in words)]
+        for kind, own in (BinlogMariaDb, CHECKS), (MySql, CHECKS), (MySql8, divergence.LABEL_CHECKS):
+            checks = [check for check in own if any(word in f"{kind.__name__}:{check.__name__}" for word in words)]
             if checks:
                 with kind() as server:
                     outcomes += [has_passed(check, server, broker, worker) for check in checks]

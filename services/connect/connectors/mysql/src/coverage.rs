@@ -6,9 +6,6 @@ use crate::schema::TableName;
 use crate::settings::SnapshotMode;
 use crate::shared::Shared;
 
-/// The subject of the warning about the labels of an `ENUM` or `SET`.
-const LABELS: &str = "labels";
-
 impl Shared {
     /// Queues a repair of a table that has changed without records. A snapshot that is reading it starts over.
     pub fn repair(&mut self, table: &TableName, reason: &str) {
@@ -43,28 +40,10 @@ impl Shared {
 
         let known = self.history.catalog().tables().map(|(name, _)| name);
         let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
-        self.report_doubtful_labels();
         self.report_unmatched_patterns(&captured);
 
         let names = captured.iter().map(|name| (name.database.as_str(), name.table.as_str()));
         self.incremental.note_tables(&self.settings.common, names);
-    }
-
-    /// The servers describe a character of four bytes as `?`, and the binlog has only a label's number.
-    fn report_doubtful_labels(&self) {
-        let mut captured = self.history.catalog().tables().filter(|(name, _)| self.settings.captures(name));
-        let doubtful = captured.find_map(|(name, table)| {
-            let column =
-                table.columns.iter().find(|column| column.ty.labels.iter().any(|label| label.contains('?')))?;
-            Some(format!("{name}.{}", column.name))
-        });
-        let Some(column) = doubtful else { return self.context.warnings.clear(WarningKind::Other, LABELS) };
-
-        let message = format!(
-            "The column {column} has a label with ?, which records will have too. If that stands for an emoji, repeat \
-             the column's definition with ALTER TABLE ... MODIFY, so that the binlog has its labels."
-        );
-        self.context.warnings.raise(WarningKind::Other, LABELS, message);
     }
 
     fn report_unmatched_patterns(&self, captured: &[&TableName]) {

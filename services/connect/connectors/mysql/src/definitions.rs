@@ -11,6 +11,7 @@ use crate::binlog::{Binlog, Content, OpenError, Statement, Step};
 use crate::connection::{Connection, DENIED, MISSING, quote_table};
 use crate::ddl;
 use crate::history::tables_of;
+use crate::labels;
 use crate::offset::Checkpoint;
 use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
 use crate::server::Server;
@@ -54,6 +55,7 @@ pub async fn adopt(shared: &mut Shared, at: &Checkpoint) -> std::result::Result<
             statements.push((name, shown.ddl));
         }
     }
+    labels::verify(shared).await?;
     shared.history.has_searched = true;
     Ok(statements)
 }
@@ -81,9 +83,12 @@ pub async fn show_text(connection: &mut Connection, name: &TableName) -> Result<
 pub fn parse(ddl: &[u8], server: &Server, name: &TableName) -> Result<Shown> {
     let mut catalog = Catalog::default();
     catalog.apply(ddl, &Session::of_show_create(server.dialect, &name.database), &|_| true)?;
-    let definition = catalog.table(name).cloned().ok_or_else(|| {
+    let mut definition = catalog.table(name).cloned().ok_or_else(|| {
         Error::config(format_args!("{name} is not an ordinary table")).with_remedy("Add it to table.exclude.list.")
     })?;
+    for column in &mut definition.columns {
+        column.has_unverified_labels = labels::has_doubtful(column);
+    }
     Ok(Shown { ddl: String::from_utf8_lossy(ddl).into_owned(), definition })
 }
 

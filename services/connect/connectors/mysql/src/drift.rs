@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::connection::{DENIED, MISSING};
 use crate::definitions;
+use crate::labels;
 use crate::offset::Position;
 use crate::schema::{Change, Column, ForeignKey, TableDefinition, TableName, is_same_name};
 use crate::shared::Shared;
@@ -59,6 +60,7 @@ impl Drift {
         }
 
         shared.history.define(&name, shown);
+        labels::verify(shared).await?;
         if shared.settings.captures(&name) {
             shared.repair(&name, "was altered by DDL that the binlog lacks, so records may be wrong");
         }
@@ -107,10 +109,8 @@ fn has_further_cascade(known: &TableDefinition, shown: &TableDefinition) -> bool
 }
 
 fn is_read_alike(known: &Column, shown: &Column) -> bool {
-    // The servers describe a character of four bytes as `?`.
-    let has_doubtful_label = shown.ty.labels.iter().any(|label| label.contains('?'));
     is_same_name(&known.name, &shown.name)
-        && (has_doubtful_label || known.ty.labels == shown.ty.labels)
+        && (shown.has_unverified_labels || known.ty.labels == shown.ty.labels)
         && (!known.ty.base.is_number() || known.ty.is_unsigned == shown.ty.is_unsigned)
         && (!known.ty.base.is_text() || known.ty.charset == shown.ty.charset)
 }

@@ -21,6 +21,7 @@ mod envelope;
 mod exclusions;
 mod gtid;
 mod history;
+mod labels;
 mod offset;
 mod online_migration;
 mod schema;

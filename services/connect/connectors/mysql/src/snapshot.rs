@@ -38,6 +38,7 @@ use self::view::View;
 use crate::connection::{Connection, quote_table};
 use crate::definitions;
 use crate::envelope::Provenance;
+use crate::labels;
 use crate::offset::{Checkpoint, Position};
 use crate::schema::TableName;
 use crate::shared::{LOCKING_KEY, Shared};
@@ -264,7 +265,10 @@ impl Slice {
             return Table::new(name, definition, shared);
         }
 
-        let shown = definitions::show(connection, &shared.server, name).await?.definition;
+        let mut shown = definitions::show(connection, &shared.server, name).await?.definition;
+        if let Some(known) = known {
+            labels::inherit(&mut shown, known);
+        }
         let shown = shared.history.catalog().with_lineage(name, shown);
         Table::new(name, known.filter(|known| known.has_same_columns(&shown)).unwrap_or(&shown), shared)
     }

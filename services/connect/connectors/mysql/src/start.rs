@@ -6,6 +6,7 @@ use crate::binlog::{OpenError, check_continuity};
 use crate::connection::malformed;
 use crate::definitions;
 use crate::envelope::Provenance;
+use crate::labels;
 use crate::offset::{Checkpoint, FIRST_EVENT_POS, Offset, Position};
 use crate::schema::Change;
 use crate::server::{mariadb_gtids, unlogged};
@@ -98,6 +99,8 @@ impl Start {
         let lacks_tables = tables.iter().any(|name| shared.settings.decodes(name) && catalog.table(name).is_none());
         if mode == SnapshotMode::Recovery || lacks_tables || catalog.databases().next().is_none() {
             definitions::adopt(shared, &offset.resume).await?;
+        } else {
+            labels::verify(shared).await?;
         }
 
         let is_due = std::mem::take(&mut offset.has_foreign_snapshot) || mode == SnapshotMode::Always;

@@ -142,7 +142,7 @@ impl RowType {
             let bytes = if is_null { &[] } else { storage.take(rows).ok_or_else(|| self.malformed("a row"))? };
             let value = match self.mappings.get(index) {
                 Some(Some(mapping)) if is_null => mapping.value(Some(Cell::Null)),
-                Some(Some(mapping)) => mapping.value(storage.cell(bytes)),
+                Some(Some(mapping)) => mapping.streamed_value(storage.cell(bytes)),
                 Some(None) => Ok(Value::Null),
                 None => continue,
             };

@@ -87,6 +87,9 @@ pub struct Column {
     /// The text of the value in the rows that are older than the column.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backfill: Option<String>,
+    /// Whether a `?` in a label may stand for [another character](crate::labels).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_unverified_labels: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -206,6 +209,7 @@ impl TableDefinition {
             former_names: BTreeSet::new(),
             possible_names: BTreeSet::new(),
             backfill: None,
+            has_unverified_labels: false,
         });
     }
 

@@ -12,10 +12,12 @@ use highwater_connect_capture::types::{DecimalMode, Form, bits, enumeration, nam
 use super::Charset;
 use super::cell::Cell;
 use super::time::{self, TimeMode};
+use crate::labels;
 use crate::schema::{Base, Column, ColumnType, Literal};
 
 /// The digits of the largest `BIGINT UNSIGNED`.
 const UNSIGNED_DIGITS: u32 = 20;
+const UNVERIFIED_LABEL: &str = "the server describes a value's label with a ?, which may stand for an emoji";
 
 /// The keys that choose among the representations of a type.
 #[derive(Clone, Copy)]
@@ -36,6 +38,7 @@ pub struct Mapping {
     is_optional: bool,
     /// Whether the column is in a key, and its field has fewer values than it has.
     may_merge_keys: bool,
+    has_unverified_labels: bool,
     default: Option<Value>,
 }
 
@@ -63,7 +66,7 @@ impl Mapping {
 
         if has_lost_labels(&column.ty) {
             return Err(Error::config("the server describes several labels alike, with ? in place of emojis")
-                .with_remedy("List the column in column.exclude.list, or make it a VARCHAR and take a new snapshot."));
+                .with_remedy(labels::REMEDY));
         }
 
         let mapping = Self {
@@ -72,6 +75,7 @@ impl Mapping {
             charset,
             is_optional: column.is_nullable,
             may_merge_keys: is_key && may_round(&column.ty, modes, charset),
+            has_unverified_labels: column.has_unverified_labels,
             default: None,
         };
         let default = column.default.as_ref().and_then(|literal| mapping.default_of(literal));
@@ -144,6 +148,16 @@ impl Mapping {
             return Err(self.merged_key());
         }
         self.convert(cell).ok_or_else(|| self.unfit())
+    }
+
+    /// The same for a cell of the binlog, which has only the number of a label.
+    #[inline]
+    pub fn streamed_value(&self, cell: Option<Cell<'_>>) -> Result<Value> {
+        let value = self.value(cell)?;
+        if self.has_unverified_labels && matches!(&value, Value::String(label) if labels::is_doubtful(label)) {
+            return Err(Error::data(UNVERIFIED_LABEL).with_remedy(labels::REMEDY));
+        }
+        Ok(value)
     }
 
     /// Whether a value of a column that [may round](may_round) has the same field as another value.
@@ -253,6 +267,7 @@ impl Mapping {
             (Base::Time, TimeMode::Connect | TimeMode::Iso) => ("a time is negative or at least 24 hours", ADAPTIVE),
             (Base::DateTime, TimeMode::Nanos) => ("a date is invalid or outside the range of nanoseconds", ADAPTIVE),
             (Base::Date | Base::DateTime, _) => ("a date does not exist in the calendar", EXCLUDE),
+            (Base::Enum | Base::Set, _) if self.has_unverified_labels => (UNVERIFIED_LABEL, labels::REMEDY),
             (Base::Enum | Base::Set, _) => ("a value is not among the labels of the known definition", EXCLUDE),
             (Base::Char | Base::VarChar | Base::Text, _) => {
                 ("a value is not text in the column's character set", EXCLUDE)
@@ -297,7 +312,7 @@ fn zero_date() -> Error {
 /// `SHOW CREATE TABLE` has `?` for a character of four bytes. Only a duplicate proves that it is no question mark.
 fn has_lost_labels(ty: &ColumnType) -> bool {
     let mut seen = BTreeSet::new();
-    ty.labels.iter().any(|label| label.contains('?') && !seen.insert(label))
+    ty.labels.iter().any(|label| labels::is_doubtful(label) && !seen.insert(label))
 }
 
 fn is_zero(date: Date) -> bool {
