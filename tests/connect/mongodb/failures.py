@@ -60,7 +60,8 @@ def credentials_are_checked_and_never_shown(it):
 
 
 def an_unconfirmed_write_is_neither_committed_nor_skipped(it):
-    failure = {"failCommands": ["update"], "writeConcernError": {"code": 64, "errmsg": "timed out"}}
+    failure = {"failCommands": ["update"], "namespace": "shop.unconfirmed",
+               "writeConcernError": {"code": 64, "errmsg": "timed out"}}
     it.client.admin.command("configureFailPoint", "failCommand", mode="alwaysOn", data=failure)
     try:
         it.produce("unconfirmed", numbered([1]))

@@ -5,6 +5,7 @@ import traceback
 
 import documents
 import failures
+import leases
 from databases import MongoDb
 from harness import Broker
 from servers import Worker
@@ -12,7 +13,7 @@ from setting import Setting, create_certificates
 
 
 def main():
-    checks = [check for check in documents.CHECKS + failures.CHECKS
+    checks = [check for check in documents.CHECKS + failures.CHECKS + leases.CHECKS
               if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     failed = []
     limits = {"connect.allowed.hosts": "127.0.0.1", "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}

@@ -1,7 +1,7 @@
 //! A sink for MongoDB, under the class name and keys of MongoDB's own connector.
 //!
 //! `convert` turns a record into documents, `model` turns those into a `statement`, and `sink` sends runs of statements
-//! to the `primary`.
+//! to the `primary`, under a `lease`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -11,6 +11,7 @@ mod extended_json;
 mod id;
 mod identities;
 mod keys;
+mod lease;
 mod listing;
 mod model;
 mod namespace;

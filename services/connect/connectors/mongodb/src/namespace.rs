@@ -21,7 +21,7 @@ pub(crate) struct Namespace {
 
 /// The configured names, and the fields that take precedence over them.
 pub(crate) struct NamespaceMapper {
-    database: String,
+    pub database: String,
     collection: Option<String>,
     database_field: Option<FieldPath>,
     collection_field: Option<FieldPath>,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind, Warnings};
 use mongodb::Client;
 use mongodb::bson::raw::cstr;
-use mongodb::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, doc, rawdoc};
+use mongodb::bson::{Bson, DateTime, Document, RawArrayBuf, RawDocumentBuf, doc, rawdoc};
 use mongodb::options::{ClientOptions, ServerAddress};
 
 use crate::id::ID;
@@ -73,7 +73,13 @@ impl Primary {
     }
 
     /// Executes statements in order, up to the first that fails. There is at least one, and all have the same command.
-    pub(crate) async fn write(&self, namespace: &Namespace, statements: &[Statement]) -> Result<Option<Stop>> {
+    /// An update or a delete also gets the fields of `condition`.
+    pub(crate) async fn write(
+        &self,
+        namespace: &Namespace,
+        statements: &[Statement],
+        condition: &Document,
+    ) -> Result<Option<Stop>> {
         let mut bodies = RawArrayBuf::new();
         for statement in statements {
             bodies.push(&statement.body);
@@ -85,26 +91,49 @@ impl Primary {
             Command::Update => rawdoc! { "update": collection, "updates": bodies },
             Command::Delete => rawdoc! { "delete": collection, "deletes": bodies },
         };
+        if statements[0].command != Command::Insert {
+            for field in &RawDocumentBuf::try_from(condition).map_err(Error::failed)? {
+                let (name, value) = field.map_err(Error::failed)?;
+                command.append(name, value);
+            }
+        }
+
+        let response = self.execute(&namespace.database, command).await?;
+        if statements[0].is_write_once && response.get_i32("nModified").is_ok_and(|count| count > 0) {
+            self.warn_of_reused_ids(namespace);
+        }
+        response::read(&response, statements.len())
+    }
+
+    /// Sends a command that writes, with the write concern.
+    pub(crate) async fn execute(&self, database: &str, mut command: RawDocumentBuf) -> Result<Document> {
         command.append(cstr!("ordered"), true);
         command.append(cstr!("writeConcern"), &self.write_concern);
 
         if self.is_converted().await? {
             if !self.is_set_named {
-                self.maybe_warn_of_divergence(namespace);
+                self.maybe_warn_of_divergence();
             }
             return Err(converted());
         }
-        let response = self.server.run(&namespace.database, command, self.timeout).await?;
+        let response = self.server.run(database, command, self.timeout).await?;
         // The write itself may have opened the first connection to a converted server.
         if self.is_converted().await? {
-            self.maybe_warn_of_divergence(namespace);
+            self.maybe_warn_of_divergence();
             return Err(converted());
         }
+        Ok(response)
+    }
 
-        if statements[0].is_write_once && response.get_i32("nModified").is_ok_and(|count| count > 0) {
-            self.warn_of_reused_ids(namespace);
-        }
-        response::read(&response, statements.len())
+    /// Sends a command that only reads.
+    pub(crate) async fn query(&self, database: &str, command: &Document) -> Result<Document> {
+        self.server.run(database, command.try_into().map_err(Error::failed)?, self.timeout).await
+    }
+
+    /// The server's clock.
+    pub(crate) async fn time(&self) -> Result<DateTime> {
+        let hello = self.query("admin", &doc! { "hello": 1 }).await?;
+        hello.get_datetime("localTime").copied().map_err(Error::failed)
     }
 
     /// Whether the server has joined or left a replica set. The driver reconnects to it by itself, but the write concern
@@ -118,12 +147,12 @@ impl Primary {
     }
 
     /// A former member keeps a write out of its oplog, and after its return the repeated write changes nothing there.
-    fn maybe_warn_of_divergence(&self, namespace: &Namespace) {
+    fn maybe_warn_of_divergence(&self) {
         if self.is_replicated {
             let member = self.server.tunnel.member();
             let message = format_args!(
-                "{member} has left its replica set, so the other members may never get its latest writes to \
-                 {namespace}. If it returns to the set, resync it and replay the records since it left."
+                "{member} has left its replica set, so the other members may never get its latest writes. If it \
+                 returns to the set, resync it and replay the records since it left."
             );
             self.warnings.raise_lasting(WarningKind::WeakDelivery, &member.to_string(), message);
         }
@@ -152,8 +181,7 @@ impl Primary {
             command.insert("min", doc! { ID: id });
         }
 
-        let command = (&command).try_into().map_err(Error::failed)?;
-        let response = self.server.run(&namespace.database, command, self.timeout).await?;
+        let response = self.query(&namespace.database, &command).await?;
         let batch = response.get_document("cursor").and_then(|cursor| cursor.get_array("firstBatch"));
         let ids = batch.map_err(Error::failed)?.iter().filter_map(|document| document.as_document()?.get(ID));
         Ok(ids.filter(|id| Some(*id) != after.as_ref()).cloned().collect())
@@ -171,7 +199,7 @@ impl Primary {
                 "limit": 1,
             };
             match self.server.run(&namespace.database, command, self.timeout.min(FIND_TIMEOUT)).await {
-                Ok(response) => ids.extend(first_id(&response).cloned()),
+                Ok(response) => ids.extend(first_document(&response).and_then(|found| found.get(ID)).cloned()),
                 Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
                 Err(_) => break,
             }
@@ -268,7 +296,8 @@ fn choose_write_concern(is_replicated: bool, deployment: &Deployment, context: &
     write_concern
 }
 
-fn first_id(response: &Document) -> Option<&Bson> {
+/// The first result of a query.
+pub(crate) fn first_document(response: &Document) -> Option<&Document> {
     let found = response.get_document("cursor").ok()?.get_array("firstBatch").ok()?;
-    found.first()?.as_document()?.get(ID)
+    found.first()?.as_document()
 }

@@ -8,6 +8,8 @@ use mongodb::bson::{Bson, Document};
 use mongodb::error::ErrorKind as DriverError;
 
 const UNAUTHORIZED: i32 = 13;
+/// How the condition of a [lease](crate::lease) fails. No statement converts anything.
+const CONVERSION_FAILURE: i32 = 241;
 const STATE_CHANGE_CODES: &[i32] = &[
     91,    // ShutdownInProgress
     189,   // PrimarySteppedDown
@@ -47,6 +49,8 @@ const DOCUMENT_CODES: &[i32] = &[
 pub(crate) struct Stop {
     pub index: usize,
     pub error: Error,
+    /// Whether the lease had expired when its turn came.
+    pub is_late: bool,
 }
 
 /// Reads the response to a command with `count` statements. `None` means that all are durable.
@@ -62,14 +66,15 @@ pub(crate) fn read(response: &Document, count: usize) -> Result<Option<Stop>> {
     let index = failure.get_i32("index").ok().and_then(|index| usize::try_from(index).ok());
     let index = index.filter(|index| *index < count).ok_or_else(malformed)?;
 
-    let error = match failure.get_i32("code").unwrap_or_default() {
+    let code = failure.get_i32("code").unwrap_or_default();
+    let error = match code {
         code if DOCUMENT_CODES.contains(&code) => Error::data(describe(failure))
             .with_remedy("Check the collection's indexes and validator, or skip with errors.tolerance=all."),
         // A server that is shutting down or deposed may not have waited for the earlier statements.
         code if STATE_CHANGE_CODES.contains(&code) => return Err(Error::unavailable(describe(failure))),
         code => command_error(code, describe(failure)),
     };
-    Ok(Some(Stop { index, error }))
+    Ok(Some(Stop { index, error, is_late: code == CONVERSION_FAILURE }))
 }
 
 /// The cause and the remedy of a failed command. No record is skipped for it.

@@ -82,6 +82,12 @@ impl Settings {
         self.common.iter().chain(self.overridden.values()).any(TopicSettings::follows_repairs)
     }
 
+    /// The connector's database, or else that of its first topic.
+    pub(crate) fn database(&self) -> &str {
+        let first = self.common.iter().chain(self.overridden.values()).next();
+        &first.expect("the common settings are complete unless topics override them").mapper.database
+    }
+
     /// The settings for a topic, by its name after the transforms.
     pub(crate) fn of(&self, topic: &str) -> Checked<&TopicSettings> {
         match self.overridden.get(topic) {

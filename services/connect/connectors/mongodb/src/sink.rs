@@ -10,12 +10,13 @@ use std::collections::BTreeMap;
 use highwater_connect_api::repair::{self, Document, DocumentStore, Identity};
 use highwater_connect_api::{
     Context, Error, ErrorKind, Flush, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch, SinkOffsets,
-    TopicPartition, WarningKind,
+    TopicIds, TopicPartition, WarningKind,
 };
 use highwater_connect_net::warn_while_stalled;
 
 use crate::id::origin;
 use crate::identities::Identities;
+use crate::lease::Lease;
 use crate::listing;
 use crate::namespace::Namespace;
 use crate::primary::Primary;
@@ -26,6 +27,8 @@ use crate::statement::{Command, Filter, Statement};
 /// The most bytes in a command with several statements.
 const RUN_BYTES_MAX: usize = 4 * 1024 * 1024;
 const STALLED: &str = "MongoDB has not confirmed a write. Check that a majority of its members runs and holds no lock.";
+const TAKEOVER_STALLED: &str = "MongoDB has not confirmed a lease, or an earlier one has not ended. Check that a \
+                                majority of its members runs and holds no lock, and that its clock was not set back.";
 
 pub(crate) struct MongoSink {
     settings: Settings,
@@ -38,6 +41,7 @@ pub(crate) struct MongoSink {
 struct Writer {
     context: Context,
     primary: Primary,
+    lease: Lease,
     /// What the next flush reports.
     done: SinkOffsets,
     /// For each consumed topic with a rate limit, the commands since its last pause.
@@ -57,7 +61,8 @@ struct Run<'a> {
 impl MongoSink {
     pub(crate) fn new(context: Context, settings: Settings, primary: Primary) -> Self {
         let identities = Identities::new(context.warnings.clone());
-        let writer = Writer { context, primary, done: SinkOffsets::new(), commands: BTreeMap::new() };
+        let lease = Lease::new(settings.database(), &context);
+        let writer = Writer { context, primary, lease, done: SinkOffsets::new(), commands: BTreeMap::new() };
         Self { settings, writer, identities, failure: None }
     }
 
@@ -93,6 +98,13 @@ impl MongoSink {
         Ok(())
     }
 
+    /// An error shows only if the task goes on, so that one which stops still reports its offsets.
+    async fn release(&mut self) {
+        if let Err(error) = self.writer.lease.release(&self.writer.primary).await {
+            self.failure.get_or_insert(error);
+        }
+    }
+
     fn maybe_fail(&self) -> Result<()> {
         match &self.failure {
             Some(error) if self.writer.done.is_empty() => Err(error.clone()),
@@ -102,17 +114,42 @@ impl MongoSink {
 }
 
 impl Sink for MongoSink {
+    fn open<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+        _committed: &'a SinkOffsets,
+        topic_ids: &'a TopicIds,
+    ) -> Pending<'a, Result<SinkOffsets>> {
+        Box::pin(async move {
+            let Writer { context, primary, lease, .. } = &mut self.writer;
+            if !context.is_trial {
+                let takeover = lease.open(primary, partitions, topic_ids);
+                warn_while_stalled(&context.warnings, "lease", TAKEOVER_STALLED, takeover).await?;
+            }
+            Ok(SinkOffsets::new())
+        })
+    }
+
     fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             if self.failure.is_none() && !self.writer.context.is_trial {
                 self.failure = self.write_batch(batch, rejections).await.err();
             }
+            if self.failure.is_some() {
+                self.release().await;
+            }
             self.maybe_fail()
         })
     }
 
-    fn flush(&mut self, _flush: Flush) -> Pending<'_, Result<SinkOffsets>> {
-        Box::pin(async move { self.maybe_fail().map(|()| std::mem::take(&mut self.writer.done)) })
+    fn flush(&mut self, flush: Flush) -> Pending<'_, Result<SinkOffsets>> {
+        Box::pin(async move {
+            self.maybe_fail()?;
+            if flush == Flush::All {
+                self.release().await;
+            }
+            Ok(std::mem::take(&mut self.writer.done))
+        })
     }
 
     fn follows_repairs(&self) -> bool {
@@ -125,6 +162,7 @@ impl Sink for MongoSink {
 
     fn close(&mut self, partitions: &[TopicPartition]) {
         self.writer.done.retain(|partition, _| !partitions.contains(partition));
+        self.writer.lease.close(partitions);
     }
 }
 
@@ -160,10 +198,11 @@ impl DocumentStore for MongoSink {
 
     fn delete<'a>(&'a mut self, topic: &'a str, documents: &'a [Document]) -> Pending<'a, Result<()>> {
         Box::pin(async move {
+            self.maybe_fail()?;
             let namespace = self.settings.of(topic)?.namespace(topic)?;
             let delete = |document| Statement::delete(Filter::by_id(listing::stored_id(document)?)?);
             let statements = documents.iter().map(delete).collect::<Result<Vec<_>>>()?;
-            match self.writer.primary.write(&namespace, &statements).await? {
+            match self.writer.lease.write(&self.writer.primary, &namespace, &statements).await? {
                 Some(Stop { error, .. }) => Err(error.about(&namespace)),
                 None => Ok(()),
             }
@@ -180,9 +219,9 @@ impl Writer {
         let mut start = 0;
         while start < run.statements.len() {
             let origins = &run.origins[start..];
-            let response = self.primary.write(&run.namespace, &run.statements[start..]);
+            let response = self.lease.write(&self.primary, &run.namespace, &run.statements[start..]);
             let outcome = warn_while_stalled(&self.context.warnings, &subject, STALLED, response).await;
-            let Some(Stop { index, error }) = outcome.map_err(|error| error.about(&subject))? else {
+            let Some(Stop { index, error, .. }) = outcome.map_err(|error| error.about(&subject))? else {
                 self.mark_done(origins);
                 break;
             };
