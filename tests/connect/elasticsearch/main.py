@@ -248,6 +248,69 @@ def a_deleted_index_behind_an_alias_stops_the_task_until_a_replay(it: Setting) -
     it.expect("aliased", 3, {"c": {"n": 3}}, "aliased-2")
 
 
+def a_deleted_index_of_events_stops_the_task(it: Setting) -> None:
+    """The new index got only the later records."""
+    it.write("clicks", [(None, {"n": 0})])
+    it.start("clicks", {"key.ignore": True})
+    it.wait_for_commit("clicks", 1)
+
+    delete_while_stopped(it, "clicks", "/clicks")
+    it.wait_for_status("clicks", "was deleted, and lacks")
+    it.replay("clicks")
+    it.expect("clicks", 2, {"clicks+0+0": {"n": 0}, "clicks+0+1": {"n": 1}})
+
+    delete_while_stopped(it, "clicks", "/clicks")
+    it.wait_for_status("clicks", "was deleted, and lacks")
+    it.start("clicks", {"key.ignore": True, "behavior.on.deleted.index": "ignore"})
+    it.expect("clicks", 3, {"clicks+0+2": {"n": 1}})
+
+
+def a_late_event_for_an_expired_index_stops_nothing(it: Setting) -> None:
+    producer = Producer({"bootstrap.servers": it.broker.bootstrap})
+    now_ms = int(time.time() * 1000)
+    yesterday_ms = now_ms - 86_400_000
+
+    def write(timestamp_ms: int) -> None:
+        producer.produce("daily", value="{}", timestamp=timestamp_ms)
+        assert producer.flush(60) == 0
+
+    write(yesterday_ms)
+    write(now_ms)
+    it.start("daily", {"key.ignore": True, "transforms": "day",
+                       "transforms.day.type": "org.apache.kafka.connect.transforms.TimestampRouter"})
+    it.wait_for_commit("daily", 2)
+    it.stop("daily")
+    it.search.call("DELETE", time.strftime("/daily-%Y%m%d", time.gmtime(yesterday_ms / 1000)))
+    write(yesterday_ms)
+    it.worker.call("PUT", "/connectors/daily/resume")
+    it.wait_for_commit("daily", 3)
+
+
+def a_deleted_data_stream_stops_the_task_but_its_retention_does_not(it: Setting) -> None:
+    """Only a running task noticed the deletion."""
+    it.write("traces", [(None, {"n": 0})])
+    it.start("traces", AIVEN | {"key.ignore": True, "data.stream.enabled": True})
+    it.wait_for_commit("traces", 1)
+
+    expired = it.search.call("POST", "/traces/_rollover")["old_index"]
+    delete_while_stopped(it, "traces", f"/{expired}")
+    it.wait_for_commit("traces", 2)
+
+    delete_while_stopped(it, "traces", "/_data_stream/traces")
+    it.wait_for_status("traces", "was deleted, and lacks")
+    it.replay("traces")
+    it.wait_for_commit("traces", 3)
+    assert len(it.search.documents("traces")) == 3
+
+
+def delete_while_stopped(it: Setting, name: str, path: str) -> None:
+    """The connector resumes with one more record."""
+    it.stop(name)
+    it.search.call("DELETE", path)
+    it.write(name, [(None, {"n": 1})])
+    it.worker.call("PUT", f"/connectors/{name}/resume")
+
+
 def bad_records_stop_the_task_until_they_are_tolerated(it):
     bad = [("conflict", {"n": "private"}), ("text", "no object"), ("k" * 513, {}), ("tombstone", None),
            ("meta", {"_id": 1}), ("unnamed", {"": 1}), ("toast", {"x": "__debezium_unavailable_value"})]
@@ -396,6 +459,8 @@ TESTS = [
     a_header_can_supply_the_version,
     upserts_merge_through_an_alias,
     a_deleted_index_behind_an_alias_stops_the_task_until_a_replay,
+    a_deleted_index_of_events_stops_the_task,
+    a_late_event_for_an_expired_index_stops_nothing,
     bad_records_stop_the_task_until_they_are_tolerated,
     a_blocked_or_closed_index_skips_nothing,
     an_alias_without_a_write_index_skips_nothing,
@@ -404,7 +469,8 @@ TESTS = [
 ]
 # This build of Elasticsearch lacks data streams and ingest processors, and OpenSearch has no time series indices.
 OWN_TESTS = {
-    OpenSearch: [a_data_stream_tells_a_repetition_from_a_repeated_key, a_rejection_by_a_pipeline_is_a_bad_record],
+    OpenSearch: [a_data_stream_tells_a_repetition_from_a_repeated_key, a_rejection_by_a_pipeline_is_a_bad_record,
+                 a_deleted_data_stream_stops_the_task_but_its_retention_does_not],
     Elasticsearch: [a_time_series_index_tells_a_repetition_from_another_sample],
 }
 

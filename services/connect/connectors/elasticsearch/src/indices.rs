@@ -13,15 +13,13 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::cluster::{Cluster, Reply};
-use crate::mapping;
 use crate::settings::{DataStream, Settings};
+use crate::{incarnation, mapping};
 
 /// The most topics whose targets are remembered. A transform can make any number of topics.
 const TOPICS_MAX: usize = 4096;
 /// The most schemas of a topic that a task adds to the mapping. The server infers the fields of further ones.
 const SCHEMAS_MAX: usize = 64;
-/// Stands in place of the UUID for an alias or a data stream.
-pub(crate) const ALIAS: &str = "alias";
 /// How often an index that gets records is checked for having been deleted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long an index keeps the version of a deleted document, against a request that is late. The server's default is a
@@ -38,13 +36,11 @@ pub(crate) struct Indices {
 #[derive(Clone)]
 pub(crate) struct Destination {
     pub name: Rc<str>,
-    /// `None` for an alias or a data stream, whose indices come and go.
-    uuid: Option<Rc<str>>,
+    /// `None` if the server has not described it.
+    pub incarnation: Option<Rc<str>>,
     pub is_time_series: bool,
     /// Whether its mapping has Debezium's dates as dates.
     pub has_dates: bool,
-    /// The UUIDs of the indices that the name resolves to, by index. Empty if the server has not described it.
-    backing: Rc<BTreeMap<String, String>>,
 }
 
 struct Target {
@@ -66,7 +62,7 @@ impl Indices {
         settings: &Settings,
         record: &Record,
     ) -> Result<Destination> {
-        self.maybe_forget_deleted(cluster, &record.topic).await?;
+        self.maybe_forget_replaced(cluster, &record.topic).await?;
         let schema = record.value.schema.as_ref().filter(|_| !settings.ignored_schemas.contains(&record.topic));
         if let Some(target) = self.targets.get(&record.topic)
             && schema.is_none_or(|schema| target.is_prepared_for(schema))
@@ -82,6 +78,7 @@ impl Indices {
             self.targets.clear();
         }
         let mut destination = describe(cluster, &name).await?;
+        self.forget_other_incarnations(&destination);
         let new = Target { destination: destination.clone(), schemas: Vec::new(), checked_at: Instant::now() };
         let target = self.targets.entry(Arc::clone(&record.topic)).or_insert(new);
         if let Some(schema) = schema {
@@ -92,69 +89,43 @@ impl Indices {
         Ok(destination)
     }
 
-    /// A write creates a missing index, so only its UUID shows that it was deleted.
-    async fn maybe_forget_deleted(&mut self, cluster: &mut Cluster, topic: &str) -> Result<()> {
+    /// Forgets all targets, since the earlier owner of a partition may have seen later incarnations.
+    pub(crate) fn clear(&mut self) {
+        self.targets.clear();
+    }
+
+    async fn maybe_forget_replaced(&mut self, cluster: &mut Cluster, topic: &str) -> Result<()> {
         let Some(target) = self.targets.get_mut(topic) else { return Ok(()) };
-        if target.destination.backing.is_empty() || target.checked_at.elapsed() < CHECK_INTERVAL {
+        if target.destination.incarnation.is_none() || target.checked_at.elapsed() < CHECK_INTERVAL {
             return Ok(());
         }
 
         target.checked_at = Instant::now();
         let current = describe(cluster, &target.destination.name).await?;
-        if target.destination.is_replaced_by(&current) {
-            // The positions report a deletion unless it is that of a data stream, which has no UUID.
-            if target.destination.uuid.is_none() && current.uuid.is_none() {
-                warn_of_deletion(&current.name, &self.warnings);
-            }
-            self.targets.remove(topic);
-        } else if !current.backing.is_empty() {
-            target.destination.backing = current.backing;
-        }
+        self.forget_other_incarnations(&current);
         Ok(())
+    }
+
+    /// Topics can share a target, and a return to an earlier incarnation would look like a deletion.
+    fn forget_other_incarnations(&mut self, current: &Destination) {
+        let is_valid = |known: &Destination| known.name != current.name || known.incarnation == current.incarnation;
+        self.targets.retain(|_, target| is_valid(&target.destination));
     }
 }
 
 impl Destination {
     /// `indices` is the server's response with the settings of each index.
     fn new(name: &Rc<str>, indices: &BTreeMap<String, Json>) -> Self {
-        let mut backing = BTreeMap::new();
+        let mut uuids = BTreeMap::new();
         for (index, description) in indices {
             if let Some(uuid) = description["settings"]["index"]["uuid"].as_str() {
-                backing.insert(index.clone(), uuid.to_owned());
+                uuids.insert(index.as_str(), uuid);
             }
         }
 
-        let uuid = backing.get(&**name).map(|uuid| Rc::from(uuid.as_str()));
+        let incarnation = incarnation::of(name, &uuids).map(Rc::from);
         let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
-        Self { name: Rc::clone(name), uuid, is_time_series, has_dates: false, backing: Rc::new(backing) }
-    }
-
-    /// What a position notes of it: its UUID, or [`ALIAS`]. `None` if the server has not described it.
-    pub(crate) fn incarnation(&self) -> Option<&str> {
-        self.uuid.as_deref().or((!self.backing.is_empty()).then_some(ALIAS))
-    }
-
-    /// Whether a later description shows a deletion. An alias that has moved does not, since a reindex ends that way.
-    fn is_replaced_by(&self, current: &Self) -> bool {
-        // An alias is deleted with its last index, and the next write creates a plain index of that name.
-        if self.uuid.is_some() || current.uuid.is_some() {
-            return self.uuid != current.uuid;
-        }
-
-        // Retention can also remove all known indices of a data stream, but only after a rollover.
-        let Some((earlier, later)) = self.generation().zip(current.generation()) else { return false };
-        later <= earlier && !self.backing.iter().any(|(index, uuid)| current.backing.get(index) == Some(uuid))
-    }
-
-    /// A data stream's generation, which each rollover raises. Its indices are named `.ds-NAME-[DATE-]GENERATION`.
-    fn generation(&self) -> Option<u64> {
-        let prefix = format!(".ds-{}-", self.name);
-        let generation_of = |index: &String| {
-            let suffix = index.strip_prefix(&prefix)?;
-            let dated = suffix.split_once('-').filter(|(date, _)| date.split('.').map(str::len).eq([4, 2, 2]));
-            dated.map_or(suffix, |(_, number)| number).parse::<u64>().ok()
-        };
-        self.backing.keys().filter_map(generation_of).max()
+        Self { name: Rc::clone(name), incarnation, is_time_series, has_dates: false }
     }
 }
 
@@ -164,15 +135,6 @@ impl Target {
             || self.schemas.iter().any(|known| Arc::ptr_eq(known, schema))
             || self.schemas.contains(schema)
     }
-}
-
-pub(crate) fn warn_of_deletion(name: &str, warnings: &Warnings) {
-    let message = format_args!(
-        "The index {name} was deleted or replaced, and gets only later records. To rebuild it, stop the connector, \
-         delete the index, reset the offsets and resume. If the topics no longer have all records, also take a \
-         snapshot at their source. Then acknowledge this warning."
-    );
-    warnings.raise_lasting(WarningKind::SnapshotNeeded, name, message);
 }
 
 pub(crate) async fn ensure_positions_index(cluster: &mut Cluster, name: &str) -> Result<()> {
@@ -330,38 +292,4 @@ async fn has_dates(cluster: &mut Cluster, name: &str) -> Result<bool> {
 /// Another task may have created the same.
 fn check_created(reply: &Reply) -> Result<()> {
     if reply.server_error().kind == "resource_already_exists_exception" { Ok(()) } else { reply.check() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The target `t`, from `index=uuid` pairs between spaces.
-    fn destination(pairs: &str) -> Destination {
-        let mut indices = BTreeMap::new();
-        for (index, uuid) in pairs.split(' ').filter_map(|pair| pair.split_once('=')) {
-            indices.insert(index.to_owned(), json!({"settings": {"index": {"uuid": uuid}}}));
-        }
-        Destination::new(&Rc::from("t"), &indices)
-    }
-
-    #[test]
-    fn a_deletion_is_distinguished_from_a_rollover_and_a_moved_alias() {
-        for (before, after, expected) in [
-            ("t=a", "t=a", false),
-            ("t=a", "t=b", true),
-            ("t=a", "", true),
-            ("v1=a", "t=b", true),
-            ("v1=a", "v2=b", false),
-            ("v1=a", "", false),
-            (".ds-t-000001=a", ".ds-t-000001=a", false),
-            (".ds-t-000001=a", ".ds-t-000001=b", true),
-            (".ds-t-000001=a", ".ds-t-000002=b", false),
-            (".ds-t-000001=a .ds-t-000002=b", ".ds-t-000002=b", false),
-            (".ds-t-2030.01.01-000003=a", ".ds-t-2030.01.02-000001=b", true),
-            (".ds-t-old-000003=a", ".ds-t-new-000001=b", false),
-        ] {
-            assert_eq!(destination(before).is_replaced_by(&destination(after)), expected, "{before} to {after}");
-        }
-    }
 }

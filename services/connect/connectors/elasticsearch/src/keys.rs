@@ -67,6 +67,12 @@ pub(crate) const KEYS: &[Key] = &[
     .default("fail"),
     Key::new("behavior.on.version.conflict", BEHAVIOR, "The same, if a data stream has another document with the id.")
         .default("fail"),
+    Key::new(
+        "behavior.on.deleted.index",
+        Choice(&["fail", "ignore"]),
+        "Whether the task stops if its index or data stream was deleted, or writes only later records to a new one.",
+    )
+    .default("fail"),
     Key::new("drop.invalid.message", Boolean, "Whether a record without a valid id or document is skipped.")
         .default("false"),
     Key::new("topic.index.map", List, "Items `topic:index`. Other topics go to the index of their name in lower case."),

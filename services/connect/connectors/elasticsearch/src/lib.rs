@@ -12,6 +12,7 @@ mod cluster;
 mod dates;
 mod delivery;
 mod document;
+mod incarnation;
 mod indices;
 mod items;
 mod keys;

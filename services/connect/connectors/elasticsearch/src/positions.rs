@@ -28,10 +28,10 @@ use serde_json::json;
 
 use crate::bulk::{self, ItemReply};
 use crate::cluster::{Cluster, unexpected_response};
-use crate::indices::{self, ALIAS, warn_of_deletion};
 use crate::versions::Versions;
+use crate::{incarnation, indices};
 
-/// The most indices whose UUIDs a position has. A transform can make any number of them.
+/// The most indices whose incarnations a position has. A transform can make any number of them.
 const INDICES_MAX: usize = 32;
 
 pub(crate) struct Positions {
@@ -72,7 +72,7 @@ pub(crate) struct Position {
     written: i64,
     /// The latest timestamp of the records that may have been sent.
     timestamp_max: Option<i64>,
-    /// The UUIDs of the indices that have its records, by name.
+    /// The incarnations of the indices that have its records, by name.
     #[serde(default)]
     indices: BTreeMap<String, String>,
     /// Whether it has claimed a document in this generation.
@@ -161,8 +161,7 @@ impl Positions {
         let Some(earlier) = self.fetch::<Position>(cluster, &id).await? else { return Ok(None) };
 
         let destination = indices::describe(cluster, &target.into()).await?;
-        let is_same = |current| current == ALIAS || earlier.indices.get(target).is_none_or(|known| known == current);
-        Ok(destination.incarnation().is_some_and(is_same).then_some(earlier))
+        Ok(destination.incarnation.is_some_and(|current| !earlier.has_lost(target, &current)).then_some(earlier))
     }
 
     async fn fetch<T: DeserializeOwned>(&self, cluster: &mut Cluster, id: &str) -> Result<Option<T>> {
@@ -186,41 +185,17 @@ impl Positions {
         position.timestamp_max = position.timestamp_max.max(timestamp);
     }
 
-    /// Notes the index that a record goes to, and reports if earlier records went to another one of that name.
-    ///
-    /// # Errors
-    /// That index had rows. One of events may have been deleted on purpose, and gets a warning.
-    pub(crate) fn note_index(
-        &mut self,
-        partition: &TopicPartition,
-        name: &str,
-        uuid: &str,
-        has_rows: bool,
-    ) -> Result<()> {
-        match self.of(partition).indices.get(name) {
-            Some(known) if known == uuid => return Ok(()),
-            // A reindex ends with an alias in the place of the index.
-            Some(_) if uuid == ALIAS => {}
-            Some(_) if has_rows => {
-                return Err(Error::config(format_args!("the index {name} was deleted, and lacks the earlier records"))
-                    .with_remedy("Stop the connector, reset its offsets, and resume it."));
-            }
-            Some(_) => {
-                warn_of_deletion(name, &self.warnings);
-                // The other partitions would report the same deletion.
-                for known in self.open.values_mut().filter_map(|entry| entry.position.indices.get_mut(name)) {
-                    uuid.clone_into(known);
-                }
-            }
-            None => {}
+    /// Notes the index that a record goes to.
+    pub(crate) fn note_index(&mut self, partition: &TopicPartition, name: &str, incarnation: &str) {
+        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return };
+        if position.indices.get(name).is_some_and(|known| known == incarnation) {
+            return;
         }
 
-        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return Ok(()) };
-        position.indices.insert(name.to_owned(), uuid.to_owned());
+        position.indices.insert(name.to_owned(), incarnation.to_owned());
         if position.indices.len() > INDICES_MAX {
             position.indices.pop_first();
         }
-        Ok(())
     }
 
     pub(crate) fn note_claim(&mut self, partition: &TopicPartition) {
@@ -323,6 +298,16 @@ impl Position {
     pub(crate) fn generated_id(&self, origin: &Origin) -> String {
         let id = format!("{}+{}+{}", origin.partition.topic, origin.partition.index.0, origin.offset);
         if self.generation == 0 { id } else { format!("{id}+{}", self.generation) }
+    }
+
+    /// Whether earlier records have gone to an index of this name that was deleted since.
+    pub(crate) fn has_lost(&self, name: &str, current: &str) -> bool {
+        self.indices.get(name).is_some_and(|known| incarnation::is_deleted(known, current))
+    }
+
+    /// Whether its records have gone to several indices.
+    pub(crate) fn is_spread(&self) -> bool {
+        self.indices.len() > 1
     }
 
     pub(crate) fn is_replay(&self, offset: i64) -> bool {

@@ -36,6 +36,8 @@ pub(crate) struct Settings {
     pub tombstones: Tombstones,
     /// Whether a repair deletes documents, if the configuration says so.
     pub repair_deletes: Option<bool>,
+    /// Whether a target that was deleted gets only the later records.
+    pub ignores_deletions: bool,
     pub on_invalid: Behavior,
     pub on_malformed: Behavior,
     pub on_conflict: Behavior,
@@ -101,6 +103,7 @@ impl Settings {
             version_header: given(config, "external.version.header").map(str::to_owned),
             tombstones: tombstones(config, vendor),
             repair_deletes: repair_deletes(config),
+            ignores_deletions: config.string("behavior.on.deleted.index") == "ignore",
             on_invalid: behavior(config, if config.boolean("drop.invalid.message") { "warn" } else { "fail" }),
             on_malformed: behavior(config, config.string("behavior.on.malformed.documents")),
             on_conflict: behavior(config, config.string("behavior.on.version.conflict")),

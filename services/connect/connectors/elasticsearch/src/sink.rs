@@ -143,8 +143,11 @@ impl SearchSink {
         let destination = self.indices.prepare(&mut self.cluster, &self.settings, record).await?;
         let document = items::document(record, &mut self.documents, &self.settings, destination.has_dates)?;
         let target = Rc::clone(&destination.name);
-        if let Some(uuid) = destination.incarnation() {
-            self.positions.note_index(&origin.partition, &target, uuid, self.settings.has_rows(&record.topic))?;
+        if let Some(incarnation) = &destination.incarnation {
+            if self.positions.of(&origin.partition).has_lost(&target, incarnation) {
+                self.handle_deletion(record, &target)?;
+            }
+            self.positions.note_index(&origin.partition, &target, incarnation);
         }
 
         let position = self.positions.of(&origin.partition);
@@ -161,6 +164,22 @@ impl SearchSink {
         let id = items::id(record, &origin, position, &self.settings)?;
         let version = items::version(record, &origin, position, &self.settings)?;
         Ok(Some(Item { origin, target, id, action, version, document }))
+    }
+
+    /// Fails at a target that was deleted, unless that may be the retention of events which have an index for each day.
+    fn handle_deletion(&self, record: &Record, target: &str) -> Result<()> {
+        if self.settings.ignores_deletions {
+            return Ok(());
+        }
+
+        let cause = format!("the index {target} was deleted, and lacks the earlier records");
+        let remedy = "To write them again, stop the connector, reset its offsets, and resume it. To do without them, \
+                      set behavior.on.deleted.index=ignore.";
+        if self.settings.has_rows(&record.topic) || !self.positions.of(&origin_of(record).partition).is_spread() {
+            return Err(Error::config(cause).with_remedy(remedy));
+        }
+        self.warnings.raise_lasting(WarningKind::SnapshotNeeded, target, format!("{cause}. {remedy}"));
+        Ok(())
     }
 
     /// Only a repair applies a truncation: an index may hold several tables, and other partitions may be ahead.
@@ -202,6 +221,7 @@ impl Sink for SearchSink {
         topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
+            self.indices.clear();
             self.positions.open(&mut self.cluster, partitions, committed, topic_ids).await?;
             Ok(SinkOffsets::new())
         })
