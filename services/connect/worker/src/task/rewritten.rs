@@ -53,7 +53,11 @@ impl Cursor {
     }
 
     /// The next records of one partition that are below its end.
-    async fn next(&mut self, run: &Run, ends: &SinkOffsets) -> Result<Option<(TopicPartition, Vec<records::Record>)>> {
+    pub async fn next(
+        &mut self,
+        run: &Run,
+        ends: &SinkOffsets,
+    ) -> Result<Option<(TopicPartition, Vec<records::Record>)>> {
         let session = match &self.session {
             Some(session) => session.clone(),
             None => self.session.insert(open_session(run)?).clone(),
