@@ -74,6 +74,11 @@ pub trait Sink {
     /// partition whose offset has not moved may be left out.
     fn flush(&mut self, flush: Flush) -> Pending<'_, Result<SinkOffsets>>;
 
+    /// Follows a [`flush`](Self::flush) whose offsets the group has accepted. Only an operator moves it below them.
+    fn handle_committed<'a>(&'a mut self, _offsets: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// The partitions of which it holds records that the target cannot take yet. While there are any, `put` is called
     /// about once a second, if need be with an empty batch, and may reject those records too.
     fn backlogs(&self) -> Vec<Backlog> {

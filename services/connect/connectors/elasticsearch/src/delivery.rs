@@ -5,6 +5,7 @@
 //!   the versions.
 //! * A replayed item with a conflict is dropped if the version is that of a later record. Each edit by another client,
 //!   such as `_update_by_query`, also raises the version by one. Only the records up to that offset tell the two apart.
+//! * Only a reset of the offsets overwrites edits, since the write of another partition can look like one.
 
 use std::collections::BTreeSet;
 
@@ -173,6 +174,10 @@ impl BatchDelivery<'_> {
         };
 
         let distance = stored_offset - item.origin.offset;
+        if distance > 0 && !position.is_rewound(item.origin.offset) {
+            self.warnings.skip(1, REPLAYED);
+            return None;
+        }
         if distance > EDITS_MAX {
             if stored_offset >= position.sent_end().saturating_add(EDITS_MAX) {
                 self.warn_of_replay(&item, "kept");

@@ -70,6 +70,8 @@ pub(crate) struct Position {
     /// From the first offset that was sent in this generation to the end of those that may have been sent.
     sent: Range<i64>,
     written: i64,
+    /// The highest offset that the group is known to have had. It is set while the partition is open.
+    committed: Option<i64>,
     /// The latest timestamp of the records that may have been sent.
     timestamp_max: Option<i64>,
     /// The incarnations of the indices that have its records, by name.
@@ -110,6 +112,7 @@ impl Positions {
                 position.note_reset(partition, &self.warnings);
             }
             position.name = self.name_of(partition);
+            position.committed.get_or_insert(position.written);
 
             let revision = document.seq_no.zip(document.primary_term);
             self.open.insert(partition.clone(), Entry { id, revision, position, is_linked: false });
@@ -209,6 +212,20 @@ impl Positions {
         if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
             position.written = position.written.max(end.min(position.sent.end));
         }
+    }
+
+    /// Stores the group's new offsets.
+    pub(crate) async fn store_committed(&mut self, cluster: &mut Cluster, offsets: &SinkOffsets) -> Result<()> {
+        let mut changed = BTreeSet::new();
+        for (partition, offset) in offsets {
+            let Some(Entry { position, .. }) = self.open.get_mut(partition) else { continue };
+            let committed = Some(position.written.min(*offset));
+            if committed > position.committed {
+                position.committed = committed;
+                changed.insert(partition);
+            }
+        }
+        self.store(cluster, changed).await
     }
 
     pub(crate) fn of(&self, partition: &TopicPartition) -> &Position {
@@ -314,6 +331,11 @@ impl Position {
         offset < self.written
     }
 
+    /// Whether a record is replayed at an operator's request, and not after a crash or a rebalance.
+    pub(crate) fn is_rewound(&self, offset: i64) -> bool {
+        Some(offset) < self.committed
+    }
+
     /// Whether `end` is inside a batch that an earlier run has sent without recording its outcome.
     pub(crate) fn is_inside_interrupted_batch(&self, end: i64) -> bool {
         self.written < end && end < self.sent.end
@@ -324,6 +346,7 @@ impl Position {
         let own = std::mem::replace(self, earlier);
         self.name = own.name;
         self.indices = own.indices;
+        self.committed.get_or_insert(self.written);
         self.note_topic_id(partition, own.topic_id, warnings);
         if let Some(epoch) = own.leader_epoch {
             self.note_epoch(partition, epoch, warnings);
@@ -361,6 +384,7 @@ impl Position {
         self.generation = self.generation.wrapping_add(1);
         self.sent = 0..0;
         self.written = 0;
+        self.committed = Some(0);
         self.timestamp_max = None;
         self.has_claims = false;
 

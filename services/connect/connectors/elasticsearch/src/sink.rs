@@ -256,6 +256,10 @@ impl Sink for SearchSink {
         })
     }
 
+    fn handle_committed<'a>(&'a mut self, offsets: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        Box::pin(self.positions.store_committed(&mut self.cluster, offsets))
+    }
+
     fn backlogs(&self) -> Vec<Backlog> {
         let mut firsts = BTreeMap::new();
         let deferred = self.deferred.iter().map(|item| &item.origin);

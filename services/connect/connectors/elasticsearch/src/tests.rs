@@ -188,7 +188,8 @@ fn a_replayed_record_stays_uncommitted_until_the_stored_version_is_explained() {
         let fixture = Fixture::new([statuses(&[200, 200]), statuses(&[409]), statuses(&[409, 200])]).await;
         let mut sink = fixture.open(&[]).await;
         put(&mut sink, batch(76, "ab")).await.unwrap();
-        sink.flush(Flush::All).await.unwrap();
+        let durable = sink.flush(Flush::All).await.unwrap();
+        sink.handle_committed(&durable).await.unwrap();
 
         let mut sink = fixture.open(&[]).await;
         put(&mut sink, batch(76, "a")).await.unwrap();
@@ -197,6 +198,20 @@ fn a_replayed_record_stays_uncommitted_until_the_stored_version_is_explained() {
         put(&mut sink, batch(77, "b")).await.unwrap();
         assert_eq!(fixture.requests()[1..], ["a@76", "a@76 b@77", "a@77"]);
         assert_eq!(sink.flush(Flush::All).await.unwrap()[&partition()], 78);
+    });
+}
+
+/// The key had moved to another partition, whose offset 77 was taken for an edit and replaced with the older record.
+#[test]
+fn a_replay_after_a_crash_replaces_no_higher_version() {
+    mock::run(async {
+        let fixture = Fixture::new([statuses(&[200]), statuses(&[409])]).await;
+        for _ in 0..2 {
+            let mut sink = fixture.open(&[]).await;
+            put(&mut sink, batch(70, "a")).await.unwrap();
+            assert_eq!(sink.flush(Flush::Due).await.unwrap()[&partition()], 71);
+        }
+        assert_eq!(fixture.requests(), ["a@70", "a@70"]);
     });
 }
 

@@ -501,12 +501,11 @@ impl Reader<'_> {
         self.run.note(|progress| progress.set_lag(self.lag()));
         self.check_epochs()?;
         self.run.recipe.context.warnings.stored().await;
-        self.commit_durable().await;
-        Ok(())
+        self.commit_durable().await
     }
 
     /// Commits the durable offsets that the group does not have yet, except those of re-created topics.
-    async fn commit_durable(&mut self) {
+    async fn commit_durable(&mut self) -> Result<()> {
         let mut offsets = BTreeMap::new();
         let mut topic_ids = BTreeMap::new();
         for (partition, state) in &self.partitions {
@@ -520,11 +519,14 @@ impl Reader<'_> {
             }
         }
 
-        if !offsets.is_empty() && self.session.commit_offsets(offsets, topic_ids).await.is_ok() {
-            for state in self.partitions.values_mut() {
-                state.committed = state.durable;
-            }
+        let committed = offsets.iter().map(|(partition, offset)| (partition.clone(), offset.0)).collect();
+        if offsets.is_empty() || self.session.commit_offsets(offsets, topic_ids).await.is_err() {
+            return Ok(());
         }
+        for state in self.partitions.values_mut() {
+            state.committed = state.durable;
+        }
+        self.sink.handle_committed(&committed).await
     }
 
     /// Records the sink's backlogs, and pauses each partition for as long as its backlog is full.
