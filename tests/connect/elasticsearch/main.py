@@ -8,7 +8,8 @@ import time
 
 import repairs
 import requests
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from databases import Elasticsearch, OpenSearch
 from harness import Broker, wait_for
 from proxy import BODY_BYTES_MAX, Proxy
@@ -16,6 +17,7 @@ from servers import Worker
 from setting import Setting, tolerant
 
 AIVEN = {"connector.class": "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector"}
+POSITIONS = "highwater-connect-positions"
 WORKER = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
 
 
@@ -178,6 +180,53 @@ def a_connector_with_a_new_name_continues_the_positions(it: Setting) -> None:
     it.search.call("DELETE", "/renamed-events")
     it.start("third-events", events)
     it.expect("third-events", 1, {"renamed+0+0": {"n": 2}}, "renamed-events")
+
+
+def a_new_name_finds_the_positions_through_any_index(it: Setting) -> None:
+    """Only the index of a run's first record led to its position, so the older values were written again."""
+    keys = {"topics": "routed", "consumer.override.max.poll.records": 1, "transforms": "day",
+            "transforms.day.type": "org.apache.kafka.connect.transforms.TimestampRouter"}
+    now_ms = int(time.time() * 1000)
+    producer = Producer({"bootstrap.servers": it.broker.bootstrap})
+    for number, timestamp_ms in enumerate([now_ms - 86_400_000, now_ms, now_ms]):
+        producer.produce("routed", key="a", value=json.dumps({"n": number}), timestamp=timestamp_ms)
+    assert producer.flush(60) == 0
+    it.start("routed-1", keys)
+    it.wait_for_commit("routed-1", 3)
+    it.stop("routed-1")
+
+    admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
+    for deletion in admin.delete_records([TopicPartition("routed", 0, 1)]).values():
+        deletion.result()
+    check_no_older_value(it, "routed-2", keys, time.strftime("routed-%Y%m%d", time.gmtime(now_ms / 1000)))
+
+
+def a_new_name_finds_the_positions_of_an_idle_connector(it: Setting) -> None:
+    """A connector of 0.1.6 has no links, and stored them only with its next record."""
+    it.write("idle", [("a", {"n": number}) for number in range(3)])
+    it.start("idle")
+    it.wait_for_commit("idle", 3)
+    it.stop("idle")
+
+    def links() -> list[str]:
+        return [name for name, stored in it.search.documents(POSITIONS).items() if "position_id" in stored]
+
+    for name in links():
+        it.search.call("DELETE", f"/{POSITIONS}/_doc/{name}")
+    it.worker.call("PUT", "/connectors/idle/resume")
+    wait_for("a link", links)
+    it.stop("idle")
+    check_no_older_value(it, "idle-2", {"topics": "idle", "consumer.override.max.poll.records": 1}, "idle")
+
+
+def check_no_older_value(it: Setting, name: str, keys: dict, index: str) -> None:
+    """A new connector reads up to the offset 3, and the document of the last record stays."""
+    seen = []
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        proxy.fault = lambda _: seen.append(it.search.documents(index)["a"])
+        it.start(name, proxy.keys | keys)
+        it.expect(name, 3, {"a": {"n": 2}}, index)
+    assert all(document == {"n": 2} for document in seen), seen
 
 
 def a_new_index_keeps_deleted_versions_unless_a_template_decides(it: Setting) -> None:
@@ -454,6 +503,8 @@ TESTS = [
     a_replay_never_writes_an_older_value,
     a_topic_that_is_created_again_loses_no_record,
     a_connector_with_a_new_name_continues_the_positions,
+    a_new_name_finds_the_positions_through_any_index,
+    a_new_name_finds_the_positions_of_an_idle_connector,
     a_new_index_keeps_deleted_versions_unless_a_template_decides,
     a_second_topic_with_lower_offsets_changes_the_same_documents,
     a_header_can_supply_the_version,

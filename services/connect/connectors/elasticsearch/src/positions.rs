@@ -14,6 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use highwater_base::ids::LeaderEpoch;
 use highwater_connect_api::{
@@ -31,7 +32,7 @@ use crate::cluster::{Cluster, unexpected_response};
 use crate::versions::Versions;
 use crate::{incarnation, indices};
 
-/// The most indices whose incarnations a position has. A transform can make any number of them.
+/// The most indices that a position notes, and that a run links to it. A transform can make any number of them.
 const INDICES_MAX: usize = 32;
 
 pub(crate) struct Positions {
@@ -47,8 +48,8 @@ struct Entry {
     /// The sequence number and the primary term of the stored document, if there is one.
     revision: Option<(i64, i64)>,
     position: Position,
-    /// Whether this run has stored its link.
-    is_linked: bool,
+    /// The topics, after the transforms, whose targets this run has linked.
+    linked: BTreeSet<Arc<str>>,
 }
 
 /// The stored document of a link.
@@ -115,9 +116,31 @@ impl Positions {
             position.committed.get_or_insert(position.written);
 
             let revision = document.seq_no.zip(document.primary_term);
-            self.open.insert(partition.clone(), Entry { id, revision, position, is_linked: false });
+            self.open.insert(partition.clone(), Entry { id, revision, position, linked: BTreeSet::new() });
         }
-        self.store(cluster, partitions.iter().collect()).await
+        self.store(cluster, partitions.iter().collect()).await?;
+        self.add_missing_links(cluster, partitions).await
+    }
+
+    /// Links the indices that have records of these partitions, since no further record may go there.
+    async fn add_missing_links(&self, cluster: &mut Cluster, partitions: &[TopicPartition]) -> Result<()> {
+        let mut body = String::new();
+        for partition in partitions {
+            let Entry { id, position, .. } = &self.open[partition];
+            for target in position.indices.keys() {
+                let action = json!({"create": {"_index": self.index, "_id": link_id(partition, target)}});
+                body += &format!("{action}\n{}\n", json!(Link { position_id: Some(id.clone()) }));
+            }
+        }
+
+        // A link that exists names the last writer, and the next run adds one that the server has not taken.
+        let mut retries = cluster.retries();
+        while !body.is_empty()
+            && let Err(error) = cluster.send(Method::POST, "_bulk", body.clone().into()).await
+        {
+            retries.wait(self.about_index(error)).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn close(&mut self, partitions: &[TopicPartition]) {
@@ -133,13 +156,15 @@ impl Positions {
         }
     }
 
-    pub(crate) fn is_linked(&self, partition: &TopicPartition) -> bool {
-        self.open.get(partition).is_none_or(|entry| entry.is_linked)
+    /// Notes the topic that a record has after the transforms. Returns whether its target has to be linked.
+    pub(crate) fn note_topic(&mut self, partition: &TopicPartition, topic: &Arc<str>) -> bool {
+        let Some(Entry { linked, .. }) = self.open.get_mut(partition) else { return false };
+        linked.len() < INDICES_MAX && !linked.contains(topic) && linked.insert(Arc::clone(topic))
     }
 
-    /// Makes this connector the last writer of a partition to `target`, before the first record of a run.
+    /// Makes this connector the last writer of a partition to `target`, before a run's first record for that.
     pub(crate) async fn link(&mut self, cluster: &mut Cluster, partition: &TopicPartition, target: &str) -> Result<()> {
-        let link_id = hash(&json!([target, partition.topic, partition.index.0]).to_string());
+        let link_id = link_id(partition, target);
         let own = self.of(partition);
         if own.generation == 0
             && own.sent.is_empty()
@@ -150,8 +175,7 @@ impl Positions {
             self.store(cluster, [partition].into()).await?;
         }
 
-        let Some(entry) = self.open.get_mut(partition) else { return Ok(()) };
-        entry.is_linked = true;
+        let Some(entry) = self.open.get(partition) else { return Ok(()) };
         let link = json!(Link { position_id: Some(entry.id.clone()) });
         let reply = cluster.call(Method::PUT, &format!("{}/_doc/{link_id}", encode(&self.index)), Some(&link)).await?;
         reply.check().map_err(|error| self.about_index(error))
@@ -395,6 +419,10 @@ impl Position {
         );
         warnings.raise_lasting(WarningKind::Other, &partition.to_string(), message);
     }
+}
+
+fn link_id(partition: &TopicPartition, target: &str) -> String {
+    hash(&json!([target, partition.topic, partition.index.0]).to_string())
 }
 
 /// Names can be longer than an id may be.

@@ -89,7 +89,7 @@ impl SearchSink {
         let mut failures = Vec::new();
         for record in records {
             let origin = origin_of(&record);
-            if !self.positions.is_linked(&origin.partition)
+            if self.positions.note_topic(&origin.partition, &record.topic)
                 && let Ok(target) = self.settings.target_of(&record.topic)
             {
                 self.positions.link(&mut self.cluster, &origin.partition, &target).await?;
