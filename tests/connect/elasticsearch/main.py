@@ -8,7 +8,8 @@ import time
 
 import repairs
 import requests
-from confluent_kafka import Producer
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from databases import Elasticsearch, OpenSearch
 from harness import Broker, wait_for
 from proxy import BODY_BYTES_MAX, Proxy
@@ -16,6 +17,7 @@ from servers import Worker
 from setting import Setting, tolerant
 
 AIVEN = {"connector.class": "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector"}
+POSITIONS = "highwater-connect-positions"
 WORKER = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
 
 
@@ -180,6 +182,53 @@ def a_connector_with_a_new_name_continues_the_positions(it: Setting) -> None:
     it.expect("third-events", 1, {"renamed+0+0": {"n": 2}}, "renamed-events")
 
 
+def a_new_name_finds_the_positions_through_any_index(it: Setting) -> None:
+    """Only the index of a run's first record led to its position, so the older values were written again."""
+    keys = {"topics": "routed", "consumer.override.max.poll.records": 1, "transforms": "day",
+            "transforms.day.type": "org.apache.kafka.connect.transforms.TimestampRouter"}
+    now_ms = int(time.time() * 1000)
+    producer = Producer({"bootstrap.servers": it.broker.bootstrap})
+    for number, timestamp_ms in enumerate([now_ms - 86_400_000, now_ms, now_ms]):
+        producer.produce("routed", key="a", value=json.dumps({"n": number}), timestamp=timestamp_ms)
+    assert producer.flush(60) == 0
+    it.start("routed-1", keys)
+    it.wait_for_commit("routed-1", 3)
+    it.stop("routed-1")
+
+    admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
+    for deletion in admin.delete_records([TopicPartition("routed", 0, 1)]).values():
+        deletion.result()
+    check_no_older_value(it, "routed-2", keys, time.strftime("routed-%Y%m%d", time.gmtime(now_ms / 1000)))
+
+
+def a_new_name_finds_the_positions_of_an_idle_connector(it: Setting) -> None:
+    """A connector of 0.1.6 has no links, and stored them only with its next record."""
+    it.write("idle", [("a", {"n": number}) for number in range(3)])
+    it.start("idle")
+    it.wait_for_commit("idle", 3)
+    it.stop("idle")
+
+    def links() -> list[str]:
+        return [name for name, stored in it.search.documents(POSITIONS).items() if "position_id" in stored]
+
+    for name in links():
+        it.search.call("DELETE", f"/{POSITIONS}/_doc/{name}")
+    it.worker.call("PUT", "/connectors/idle/resume")
+    wait_for("a link", links)
+    it.stop("idle")
+    check_no_older_value(it, "idle-2", {"topics": "idle", "consumer.override.max.poll.records": 1}, "idle")
+
+
+def check_no_older_value(it: Setting, name: str, keys: dict, index: str) -> None:
+    """A new connector reads up to the offset 3, and the document of the last record stays."""
+    seen = []
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        proxy.fault = lambda _: seen.append(it.search.documents(index)["a"])
+        it.start(name, proxy.keys | keys)
+        it.expect(name, 3, {"a": {"n": 2}}, index)
+    assert all(document == {"n": 2} for document in seen), seen
+
+
 def a_new_index_keeps_deleted_versions_unless_a_template_decides(it: Setting) -> None:
     """After a minute, a late request brought a deleted document back."""
     template = {"index_patterns": ["brief"], "template": {"settings": {"gc_deletes": "5s"}}}
@@ -246,6 +295,69 @@ def a_deleted_index_behind_an_alias_stops_the_task_until_a_replay(it: Setting) -
     it.write("aliased", [("c", {"n": 3})])
     it.worker.call("PUT", "/connectors/aliased/resume")
     it.expect("aliased", 3, {"c": {"n": 3}}, "aliased-2")
+
+
+def a_deleted_index_of_events_stops_the_task(it: Setting) -> None:
+    """The new index got only the later records."""
+    it.write("clicks", [(None, {"n": 0})])
+    it.start("clicks", {"key.ignore": True})
+    it.wait_for_commit("clicks", 1)
+
+    delete_while_stopped(it, "clicks", "/clicks")
+    it.wait_for_status("clicks", "was deleted, and lacks")
+    it.replay("clicks")
+    it.expect("clicks", 2, {"clicks+0+0": {"n": 0}, "clicks+0+1": {"n": 1}})
+
+    delete_while_stopped(it, "clicks", "/clicks")
+    it.wait_for_status("clicks", "was deleted, and lacks")
+    it.start("clicks", {"key.ignore": True, "behavior.on.deleted.index": "ignore"})
+    it.expect("clicks", 3, {"clicks+0+2": {"n": 1}})
+
+
+def a_late_event_for_an_expired_index_stops_nothing(it: Setting) -> None:
+    producer = Producer({"bootstrap.servers": it.broker.bootstrap})
+    now_ms = int(time.time() * 1000)
+    yesterday_ms = now_ms - 86_400_000
+
+    def write(timestamp_ms: int) -> None:
+        producer.produce("daily", value="{}", timestamp=timestamp_ms)
+        assert producer.flush(60) == 0
+
+    write(yesterday_ms)
+    write(now_ms)
+    it.start("daily", {"key.ignore": True, "transforms": "day",
+                       "transforms.day.type": "org.apache.kafka.connect.transforms.TimestampRouter"})
+    it.wait_for_commit("daily", 2)
+    it.stop("daily")
+    it.search.call("DELETE", time.strftime("/daily-%Y%m%d", time.gmtime(yesterday_ms / 1000)))
+    write(yesterday_ms)
+    it.worker.call("PUT", "/connectors/daily/resume")
+    it.wait_for_commit("daily", 3)
+
+
+def a_deleted_data_stream_stops_the_task_but_its_retention_does_not(it: Setting) -> None:
+    """Only a running task noticed the deletion."""
+    it.write("traces", [(None, {"n": 0})])
+    it.start("traces", AIVEN | {"key.ignore": True, "data.stream.enabled": True})
+    it.wait_for_commit("traces", 1)
+
+    expired = it.search.call("POST", "/traces/_rollover")["old_index"]
+    delete_while_stopped(it, "traces", f"/{expired}")
+    it.wait_for_commit("traces", 2)
+
+    delete_while_stopped(it, "traces", "/_data_stream/traces")
+    it.wait_for_status("traces", "was deleted, and lacks")
+    it.replay("traces")
+    it.wait_for_commit("traces", 3)
+    assert len(it.search.documents("traces")) == 3
+
+
+def delete_while_stopped(it: Setting, name: str, path: str) -> None:
+    """The connector resumes with one more record."""
+    it.stop(name)
+    it.search.call("DELETE", path)
+    it.write(name, [(None, {"n": 1})])
+    it.worker.call("PUT", f"/connectors/{name}/resume")
 
 
 def bad_records_stop_the_task_until_they_are_tolerated(it):
@@ -391,11 +503,15 @@ TESTS = [
     a_replay_never_writes_an_older_value,
     a_topic_that_is_created_again_loses_no_record,
     a_connector_with_a_new_name_continues_the_positions,
+    a_new_name_finds_the_positions_through_any_index,
+    a_new_name_finds_the_positions_of_an_idle_connector,
     a_new_index_keeps_deleted_versions_unless_a_template_decides,
     a_second_topic_with_lower_offsets_changes_the_same_documents,
     a_header_can_supply_the_version,
     upserts_merge_through_an_alias,
     a_deleted_index_behind_an_alias_stops_the_task_until_a_replay,
+    a_deleted_index_of_events_stops_the_task,
+    a_late_event_for_an_expired_index_stops_nothing,
     bad_records_stop_the_task_until_they_are_tolerated,
     a_blocked_or_closed_index_skips_nothing,
     an_alias_without_a_write_index_skips_nothing,
@@ -404,7 +520,8 @@ TESTS = [
 ]
 # This build of Elasticsearch lacks data streams and ingest processors, and OpenSearch has no time series indices.
 OWN_TESTS = {
-    OpenSearch: [a_data_stream_tells_a_repetition_from_a_repeated_key, a_rejection_by_a_pipeline_is_a_bad_record],
+    OpenSearch: [a_data_stream_tells_a_repetition_from_a_repeated_key, a_rejection_by_a_pipeline_is_a_bad_record,
+                 a_deleted_data_stream_stops_the_task_but_its_retention_does_not],
     Elasticsearch: [a_time_series_index_tells_a_repetition_from_another_sample],
 }
 

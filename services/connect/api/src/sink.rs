@@ -74,6 +74,11 @@ pub trait Sink {
     /// partition whose offset has not moved may be left out.
     fn flush(&mut self, flush: Flush) -> Pending<'_, Result<SinkOffsets>>;
 
+    /// Follows a [`flush`](Self::flush) whose offsets the group has accepted. Only an operator moves it below them.
+    fn handle_committed<'a>(&'a mut self, _offsets: &'a SinkOffsets) -> Pending<'a, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// The partitions of which it holds records that the target cannot take yet. While there are any, `put` is called
     /// about once a second, if need be with an empty batch, and may reject those records too.
     fn backlogs(&self) -> Vec<Backlog> {
@@ -136,6 +141,9 @@ pub trait TopicLookup {
 
     /// For each partition, the offsets that precede its first record with at least this timestamp.
     fn offsets_before<'a>(&'a self, topic: &'a str, timestamp: i64) -> Pending<'a, Result<OffsetRanges>>;
+
+    /// Whether these offsets have a captured row whose [`COLUMNS_HEADER`](crate::repair::COLUMNS_HEADER) is accepted.
+    fn has_row<'a>(&'a self, ranges: &'a OffsetRanges, accepts: &'a dyn Fn(&str) -> bool) -> Pending<'a, Result<bool>>;
 }
 
 /// Applies `errors.tolerance` to records that the target cannot take.

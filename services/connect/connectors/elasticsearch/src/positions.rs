@@ -14,6 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use highwater_base::ids::LeaderEpoch;
 use highwater_connect_api::{
@@ -28,10 +29,10 @@ use serde_json::json;
 
 use crate::bulk::{self, ItemReply};
 use crate::cluster::{Cluster, unexpected_response};
-use crate::indices::{self, ALIAS, warn_of_deletion};
 use crate::versions::Versions;
+use crate::{incarnation, indices};
 
-/// The most indices whose UUIDs a position has. A transform can make any number of them.
+/// The most indices that a position notes, and that a run links to it. A transform can make any number of them.
 const INDICES_MAX: usize = 32;
 
 pub(crate) struct Positions {
@@ -47,8 +48,8 @@ struct Entry {
     /// The sequence number and the primary term of the stored document, if there is one.
     revision: Option<(i64, i64)>,
     position: Position,
-    /// Whether this run has stored its link.
-    is_linked: bool,
+    /// The topics, after the transforms, whose targets this run has linked.
+    linked: BTreeSet<Arc<str>>,
 }
 
 /// The stored document of a link.
@@ -70,9 +71,11 @@ pub(crate) struct Position {
     /// From the first offset that was sent in this generation to the end of those that may have been sent.
     sent: Range<i64>,
     written: i64,
+    /// The highest offset that the group is known to have had. It is set while the partition is open.
+    committed: Option<i64>,
     /// The latest timestamp of the records that may have been sent.
     timestamp_max: Option<i64>,
-    /// The UUIDs of the indices that have its records, by name.
+    /// The incarnations of the indices that have its records, by name.
     #[serde(default)]
     indices: BTreeMap<String, String>,
     /// Whether it has claimed a document in this generation.
@@ -110,11 +113,34 @@ impl Positions {
                 position.note_reset(partition, &self.warnings);
             }
             position.name = self.name_of(partition);
+            position.committed.get_or_insert(position.written);
 
             let revision = document.seq_no.zip(document.primary_term);
-            self.open.insert(partition.clone(), Entry { id, revision, position, is_linked: false });
+            self.open.insert(partition.clone(), Entry { id, revision, position, linked: BTreeSet::new() });
         }
-        self.store(cluster, partitions.iter().collect()).await
+        self.store(cluster, partitions.iter().collect()).await?;
+        self.add_missing_links(cluster, partitions).await
+    }
+
+    /// Links the indices that have records of these partitions, since no further record may go there.
+    async fn add_missing_links(&self, cluster: &mut Cluster, partitions: &[TopicPartition]) -> Result<()> {
+        let mut body = String::new();
+        for partition in partitions {
+            let Entry { id, position, .. } = &self.open[partition];
+            for target in position.indices.keys() {
+                let action = json!({"create": {"_index": self.index, "_id": link_id(partition, target)}});
+                body += &format!("{action}\n{}\n", json!(Link { position_id: Some(id.clone()) }));
+            }
+        }
+
+        // A link that exists names the last writer, and the next run adds one that the server has not taken.
+        let mut retries = cluster.retries();
+        while !body.is_empty()
+            && let Err(error) = cluster.send(Method::POST, "_bulk", body.clone().into()).await
+        {
+            retries.wait(self.about_index(error)).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn close(&mut self, partitions: &[TopicPartition]) {
@@ -130,13 +156,15 @@ impl Positions {
         }
     }
 
-    pub(crate) fn is_linked(&self, partition: &TopicPartition) -> bool {
-        self.open.get(partition).is_none_or(|entry| entry.is_linked)
+    /// Notes the topic that a record has after the transforms. Returns whether its target has to be linked.
+    pub(crate) fn note_topic(&mut self, partition: &TopicPartition, topic: &Arc<str>) -> bool {
+        let Some(Entry { linked, .. }) = self.open.get_mut(partition) else { return false };
+        linked.len() < INDICES_MAX && !linked.contains(topic) && linked.insert(Arc::clone(topic))
     }
 
-    /// Makes this connector the last writer of a partition to `target`, before the first record of a run.
+    /// Makes this connector the last writer of a partition to `target`, before a run's first record for that.
     pub(crate) async fn link(&mut self, cluster: &mut Cluster, partition: &TopicPartition, target: &str) -> Result<()> {
-        let link_id = hash(&json!([target, partition.topic, partition.index.0]).to_string());
+        let link_id = link_id(partition, target);
         let own = self.of(partition);
         if own.generation == 0
             && own.sent.is_empty()
@@ -147,8 +175,7 @@ impl Positions {
             self.store(cluster, [partition].into()).await?;
         }
 
-        let Some(entry) = self.open.get_mut(partition) else { return Ok(()) };
-        entry.is_linked = true;
+        let Some(entry) = self.open.get(partition) else { return Ok(()) };
         let link = json!(Link { position_id: Some(entry.id.clone()) });
         let reply = cluster.call(Method::PUT, &format!("{}/_doc/{link_id}", encode(&self.index)), Some(&link)).await?;
         reply.check().map_err(|error| self.about_index(error))
@@ -161,8 +188,7 @@ impl Positions {
         let Some(earlier) = self.fetch::<Position>(cluster, &id).await? else { return Ok(None) };
 
         let destination = indices::describe(cluster, &target.into()).await?;
-        let is_same = |current| current == ALIAS || earlier.indices.get(target).is_none_or(|known| known == current);
-        Ok(destination.incarnation().is_some_and(is_same).then_some(earlier))
+        Ok(destination.incarnation.is_some_and(|current| !earlier.has_lost(target, &current)).then_some(earlier))
     }
 
     async fn fetch<T: DeserializeOwned>(&self, cluster: &mut Cluster, id: &str) -> Result<Option<T>> {
@@ -186,41 +212,17 @@ impl Positions {
         position.timestamp_max = position.timestamp_max.max(timestamp);
     }
 
-    /// Notes the index that a record goes to, and reports if earlier records went to another one of that name.
-    ///
-    /// # Errors
-    /// That index had rows. One of events may have been deleted on purpose, and gets a warning.
-    pub(crate) fn note_index(
-        &mut self,
-        partition: &TopicPartition,
-        name: &str,
-        uuid: &str,
-        has_rows: bool,
-    ) -> Result<()> {
-        match self.of(partition).indices.get(name) {
-            Some(known) if known == uuid => return Ok(()),
-            // A reindex ends with an alias in the place of the index.
-            Some(_) if uuid == ALIAS => {}
-            Some(_) if has_rows => {
-                return Err(Error::config(format_args!("the index {name} was deleted, and lacks the earlier records"))
-                    .with_remedy("Stop the connector, reset its offsets, and resume it."));
-            }
-            Some(_) => {
-                warn_of_deletion(name, &self.warnings);
-                // The other partitions would report the same deletion.
-                for known in self.open.values_mut().filter_map(|entry| entry.position.indices.get_mut(name)) {
-                    uuid.clone_into(known);
-                }
-            }
-            None => {}
+    /// Notes the index that a record goes to.
+    pub(crate) fn note_index(&mut self, partition: &TopicPartition, name: &str, incarnation: &str) {
+        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return };
+        if position.indices.get(name).is_some_and(|known| known == incarnation) {
+            return;
         }
 
-        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return Ok(()) };
-        position.indices.insert(name.to_owned(), uuid.to_owned());
+        position.indices.insert(name.to_owned(), incarnation.to_owned());
         if position.indices.len() > INDICES_MAX {
             position.indices.pop_first();
         }
-        Ok(())
     }
 
     pub(crate) fn note_claim(&mut self, partition: &TopicPartition) {
@@ -234,6 +236,20 @@ impl Positions {
         if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
             position.written = position.written.max(end.min(position.sent.end));
         }
+    }
+
+    /// Stores the group's new offsets.
+    pub(crate) async fn store_committed(&mut self, cluster: &mut Cluster, offsets: &SinkOffsets) -> Result<()> {
+        let mut changed = BTreeSet::new();
+        for (partition, offset) in offsets {
+            let Some(Entry { position, .. }) = self.open.get_mut(partition) else { continue };
+            let committed = Some(position.written.min(*offset));
+            if committed > position.committed {
+                position.committed = committed;
+                changed.insert(partition);
+            }
+        }
+        self.store(cluster, changed).await
     }
 
     pub(crate) fn of(&self, partition: &TopicPartition) -> &Position {
@@ -325,8 +341,23 @@ impl Position {
         if self.generation == 0 { id } else { format!("{id}+{}", self.generation) }
     }
 
+    /// Whether earlier records have gone to an index of this name that was deleted since.
+    pub(crate) fn has_lost(&self, name: &str, current: &str) -> bool {
+        self.indices.get(name).is_some_and(|known| incarnation::is_deleted(known, current))
+    }
+
+    /// Whether its records have gone to several indices.
+    pub(crate) fn is_spread(&self) -> bool {
+        self.indices.len() > 1
+    }
+
     pub(crate) fn is_replay(&self, offset: i64) -> bool {
         offset < self.written
+    }
+
+    /// Whether a record is replayed at an operator's request, and not after a crash or a rebalance.
+    pub(crate) fn is_rewound(&self, offset: i64) -> bool {
+        Some(offset) < self.committed
     }
 
     /// Whether `end` is inside a batch that an earlier run has sent without recording its outcome.
@@ -339,6 +370,7 @@ impl Position {
         let own = std::mem::replace(self, earlier);
         self.name = own.name;
         self.indices = own.indices;
+        self.committed.get_or_insert(self.written);
         self.note_topic_id(partition, own.topic_id, warnings);
         if let Some(epoch) = own.leader_epoch {
             self.note_epoch(partition, epoch, warnings);
@@ -376,6 +408,7 @@ impl Position {
         self.generation = self.generation.wrapping_add(1);
         self.sent = 0..0;
         self.written = 0;
+        self.committed = Some(0);
         self.timestamp_max = None;
         self.has_claims = false;
 
@@ -386,6 +419,10 @@ impl Position {
         );
         warnings.raise_lasting(WarningKind::Other, &partition.to_string(), message);
     }
+}
+
+fn link_id(partition: &TopicPartition, target: &str) -> String {
+    hash(&json!([target, partition.topic, partition.index.0]).to_string())
 }
 
 /// Names can be longer than an id may be.
