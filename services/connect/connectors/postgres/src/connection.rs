@@ -47,6 +47,9 @@ const IDLE_SESSION_TIMEOUT: &[u8] = b"57P05";
 const PUBLICATION_LOOKUPS: [&[u8]; 2] = [b"get_publication_oid", b"LoadPublications"];
 /// A lock timeout below the default `deadlock_timeout`, so the connector gives way before the application is aborted.
 pub const LOCK_TIMEOUT: &str = "lock_timeout = 500";
+/// The same for a query that may hold other locks. A migration that waits for one of those is aborted if the query is
+/// waiting for it at the moment of its deadlock check, and implicit locks have no `NOWAIT`.
+const BRIEF_LOCK_TIMEOUT: &str = "lock_timeout = 5";
 
 // The codes of the server's authentication requests.
 const AUTH_OK: u32 = 0;
@@ -201,7 +204,7 @@ impl Connection {
             return Err(self.input.lost("a query was abandoned"));
         }
 
-        let limit = if self.has_lock_timeout { format!("SET LOCAL {LOCK_TIMEOUT};") } else { String::new() };
+        let limit = if self.has_lock_timeout { format!("SET LOCAL {BRIEF_LOCK_TIMEOUT};") } else { String::new() };
         let sql = format!("{}{limit}{sql}", self.preamble);
         self.send(|out| frontend::query(&sql, out)).await
     }
