@@ -141,9 +141,6 @@ pub trait TopicLookup {
 
     /// For each partition, the offsets that precede its first record with at least this timestamp.
     fn offsets_before<'a>(&'a self, topic: &'a str, timestamp: i64) -> Pending<'a, Result<OffsetRanges>>;
-
-    /// Whether these offsets have a captured row whose [`COLUMNS_HEADER`](crate::repair::COLUMNS_HEADER) is accepted.
-    fn has_row<'a>(&'a self, ranges: &'a OffsetRanges, accepts: &'a dyn Fn(&str) -> bool) -> Pending<'a, Result<bool>>;
 }
 
 /// Applies `errors.tolerance` to records that the target cannot take.

@@ -10,7 +10,9 @@ use highwater_client_machine::admin::coordinators::{self, FindError};
 use highwater_client_machine::admin::{self, group_offsets, groups, offsets, topics};
 use highwater_client_machine::{Target, TopicPartition};
 use highwater_client_session::Retry;
-use highwater_connect_api::{Error, ErrorKind, LeaderEpochs, Result, SinkOffsets, restore};
+use highwater_connect_api::{
+    Error, ErrorKind, LeaderEpochs, OffsetRanges, Pending, Result, SinkOffsets, TopicLookup, restore,
+};
 use highwater_wire::metadata::{MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Isolation, Uuid};
 
@@ -265,6 +267,30 @@ impl Admin {
         let is_transient =
             |outcome: &Result<T>| outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unavailable);
         retry.run(host, attempt, is_transient).await
+    }
+}
+
+impl TopicLookup for Admin {
+    fn partition_count<'a>(&'a self, topic: &'a str) -> Pending<'a, Result<usize>> {
+        Box::pin(async move { Ok(self.existing_layout(topic).await?.partitions) })
+    }
+
+    fn offsets_before<'a>(&'a self, topic: &'a str, timestamp: i64) -> Pending<'a, Result<OffsetRanges>> {
+        Box::pin(async move {
+            let layout = self.existing_layout(topic).await?;
+            let list = async |timestamp| self.list_offsets(topic, layout, timestamp, Isolation::ReadUncommitted).await;
+            let starts = list(offsets::EARLIEST).await?;
+            // A record that arrives after the search is newer, so the ends are listed first.
+            let ends = list(offsets::LATEST).await?;
+            let found = list(timestamp).await?;
+
+            let mut ranges = OffsetRanges::new();
+            for (partition, start) in starts {
+                let end = if found[&partition] < 0 { ends[&partition] } else { found[&partition] };
+                ranges.insert(partition, start..end);
+            }
+            Ok(ranges)
+        })
     }
 }
 

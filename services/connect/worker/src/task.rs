@@ -1,7 +1,6 @@
 //! A task on its own thread.
 
 mod dead_letters;
-mod lookup;
 mod notice;
 mod prune;
 mod repairs;
@@ -66,7 +65,7 @@ pub(crate) async fn run(host: Rc<dyn Host>, order: Order, link: Link) -> Result<
     let recipe = order.recipe(&*host)?.checked()?;
     recipe.require(recipe.needs()).await?;
 
-    let run = Rc::new(Run { host, recipe, link });
+    let run = Run { host, recipe, link };
     match run.recipe.connector.direction() {
         Direction::Source => source::run(&run).await,
         Direction::Sink => sink::run(&run).await,

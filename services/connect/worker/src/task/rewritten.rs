@@ -53,11 +53,7 @@ impl Cursor {
     }
 
     /// The next records of one partition that are below its end.
-    pub async fn next(
-        &mut self,
-        run: &Run,
-        ends: &SinkOffsets,
-    ) -> Result<Option<(TopicPartition, Vec<records::Record>)>> {
+    async fn next(&mut self, run: &Run, ends: &SinkOffsets) -> Result<Option<(TopicPartition, Vec<records::Record>)>> {
         let session = match &self.session {
             Some(session) => session.clone(),
             None => self.session.insert(open_session(run)?).clone(),

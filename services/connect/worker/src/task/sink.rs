@@ -22,7 +22,6 @@ use highwater_connect_api::{
 use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
-use super::lookup::Lookup;
 use super::repairs::{Repairs, is_copy};
 use super::rewind::StoredPosition;
 use super::subscription::ReadableTopics;
@@ -81,7 +80,7 @@ struct Partition {
     committed: Option<i64>,
 }
 
-pub(super) async fn run(run: &Rc<Run>) -> Result<()> {
+pub(super) async fn run(run: &Run) -> Result<()> {
     let Some(readable) = run.unless_stopped(ReadableTopics::find(run)).await else { return Ok(()) };
     let Some(readable) = readable? else { return follow(run, run.recipe.topics()?).await };
     tokio::select! {
@@ -91,7 +90,7 @@ pub(super) async fn run(run: &Rc<Run>) -> Result<()> {
     }
 }
 
-async fn follow(run: &Rc<Run>, topics: Topics) -> Result<()> {
+async fn follow(run: &Run, topics: Topics) -> Result<()> {
     let mut recreated = BTreeSet::new();
     while let Some(reader) = run.unless_stopped(start(run, topics.clone(), recreated)).await {
         recreated = consume(run, reader?).await?;
@@ -111,7 +110,7 @@ async fn consume(run: &Run, mut reader: Reader<'_>) -> Result<BTreeSet<String>> 
     outcome.map(|()| recreated)
 }
 
-async fn start(run: &Rc<Run>, topics: Topics, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> {
+async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Result<Reader<'_>> {
     let recipe = &run.recipe;
     let Task::Sink(mut sink) = run.start(SourceOffsets::new()).await? else { return Err(wrong_direction()) };
     let dead_letters = DeadLetters::open(run).await?;
@@ -121,7 +120,7 @@ async fn start(run: &Rc<Run>, topics: Topics, fresh_topics: BTreeSet<String>) ->
     let session = recipe.session(&run.host, Role::Consumer, &fixed)?;
     session.operate(Operation::Subscribe { group: recipe.group(), topics });
     let admin = || Admin { host: Rc::clone(&run.host), session: session.clone() };
-    sink.attach(Rc::new(Lookup { run: Rc::clone(run), admin: admin() }));
+    sink.attach(Rc::new(admin()));
 
     let records_max = recipe.client_key(Role::Consumer, "max.poll.records").and_then(|text| text.trim().parse().ok());
     Ok(Reader {

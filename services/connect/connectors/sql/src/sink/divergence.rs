@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_connect_api::{Error, Origin, Record, WarningKind, Warnings};
+use highwater_connect_api::{Record, WarningKind, Warnings};
 use tokio::time::sleep;
 
 use super::change::Change;
@@ -40,15 +40,6 @@ impl Hazard {
         );
         warnings.raise_lasting(WarningKind::Other, table, message);
     }
-}
-
-/// The error of a record that would alter a table, and could replace a newer row that another partition has written.
-pub fn late_migration(Origin { partition, offset }: &Origin, table: &TableName) -> Error {
-    let table = table.unquoted();
-    Error::config(format_args!(
-        "offset {offset} of {partition} changes the key or a column of {table}, which already has newer rows"
-    ))
-    .with_remedy(format_args!("Set late.migrations.enabled=true, let the sink catch up, and run {REPAIR}."))
 }
 
 /// Reports a truncation that is not applied. `obstacle` has the cause and the remedy.

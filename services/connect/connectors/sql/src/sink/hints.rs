@@ -37,17 +37,6 @@ pub struct Lineage {
 /// The OID and the modifier of a type in PostgreSQL.
 pub type SourceType = (u32, i32);
 
-impl Lineage {
-    /// Reads the header `__highwater.columns`.
-    pub fn parse(json: &str) -> Option<Self> {
-        let mut columns: Json = serde_json::from_str(json).ok()?;
-        let ids = serde_json::from_value(columns.get_mut("ids")?.take()).ok()?;
-        let types = serde_json::from_value::<Option<_>>(columns["types"].take()).ok()?.unwrap_or_default();
-        let missing = serde_json::from_value::<Option<_>>(columns["missing"].take()).ok()?.unwrap_or_default();
-        Some(Self { table: columns["table"].as_u64()?, ids, types, missing })
-    }
-}
-
 impl Hints {
     pub fn of(record: &Record) -> Result<Self> {
         let mut hints = Self::default();
@@ -66,7 +55,13 @@ impl Hints {
         match name {
             "unchanged" => self.unchanged = serde_json::from_str(json).ok()?,
             "exact" => self.exact = serde_json::from_str(json).ok()?,
-            "columns" => self.lineage = Some(Lineage::parse(json)?),
+            "columns" => {
+                let mut columns: Json = serde_json::from_str(json).ok()?;
+                let ids = serde_json::from_value(columns.get_mut("ids")?.take()).ok()?;
+                let types = serde_json::from_value::<Option<_>>(columns["types"].take()).ok()?.unwrap_or_default();
+                let missing = serde_json::from_value::<Option<_>>(columns["missing"].take()).ok()?.unwrap_or_default();
+                self.lineage = Some(Lineage { table: columns["table"].as_u64()?, ids, types, missing });
+            }
             "refilling" => self.is_refilling = true,
             "replace" => {
                 let content: Json = serde_json::from_str(json).ok()?;

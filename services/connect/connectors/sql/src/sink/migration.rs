@@ -17,7 +17,6 @@ use super::column_type::{column_type, is_too_long, make_indexable, overflows, ve
 use super::datum::Datum;
 use super::definition::definition;
 use super::hints::SourceType;
-use super::order::Newer;
 use super::settings::Settings;
 use super::tables::Table;
 use crate::database::Column;
@@ -45,8 +44,6 @@ pub enum Step {
     Add(String),
     /// Changes what exists. No record is skipped if it fails.
     Alter(String),
-    /// The same, if a column gets another name.
-    Rename(String),
     /// The same for the primary key.
     Rekey(String),
     /// Sets comments, which only the table's owner can.
@@ -67,12 +64,12 @@ impl Migration<'_> {
     /// `None` once the table can take the change.
     pub fn next_step(&self) -> Result<Option<Step>> {
         if let Some(statement) = self.rename()? {
-            return Ok(Some(Step::Rename(statement)));
+            return Ok(Some(Step::Alter(statement)));
         }
 
         for (name, datum) in self.change.fields() {
             let step = match self.table.column_of(self.change, name) {
-                Some(column) => self.retype(column, name, datum),
+                Some(column) => self.retype(column, name, datum).map(Step::Alter),
                 None => self.add(name, datum)?,
             };
             if step.is_some() {
@@ -154,15 +151,15 @@ impl Migration<'_> {
                 .with_remedy("Rename the column, or change the table's key, as in the source."));
         }
         Ok(Some(match table.position(name) {
-            Some(holder) => Step::Rename(self.set_aside(holder)),
+            Some(holder) => Step::Alter(self.set_aside(holder)),
             None => Step::Add(format!("ALTER TABLE {} ADD COLUMN {definition}", table.name)),
         }))
     }
 
-    /// The step that adapts a column to its field's type.
+    /// The statement that adapts a column to its field's type.
     ///
     /// A column may be narrower than its field on purpose. It changes only with its source, or for a value's sake.
-    fn retype(&self, column: usize, field: &str, datum: Datum<'_>) -> Option<Step> {
+    fn retype(&self, column: usize, field: &str, datum: Datum<'_>) -> Option<String> {
         let Self { settings, table, change } = self;
         let described = &table.columns[column];
         if !settings.evolves || described.is_generated {
@@ -184,17 +181,16 @@ impl Migration<'_> {
         };
 
         match (wider.filter(|ty| *ty != described.type_name), retyped) {
-            (Some(ty), _) => Some(Step::Alter(self.widen(column, ty, retyped.map(|(_, new)| new)))),
+            (Some(ty), _) => Some(self.widen(column, ty, retyped.map(|(_, new)| new))),
             (None, None) => None,
             (None, Some((old, new))) => {
                 let needed = verbatim.or_else(|| column_type(settings.dialect, datum));
                 let is_same = needed.as_ref() == Some(&described.type_name);
                 if is_same || described.is_primary || are_related(old.source_type, new.source_type) {
-                    Some(Step::Alter(self.relabel(column, &described.name, Some(new))))
+                    Some(self.relabel(column, &described.name, Some(new)))
                 } else {
                     // The source has converted the values, and only a new snapshot has the results.
-                    let retired = Mark { id: RETIRED, ..old };
-                    Some(Step::Rename(self.relabel(column, &self.spare_name(column), Some(retired))))
+                    Some(self.relabel(column, &self.spare_name(column), Some(Mark { id: RETIRED, ..old })))
                 }
             }
         }
@@ -334,11 +330,7 @@ impl Migration<'_> {
 
 impl Step {
     pub fn statement(&self) -> &str {
-        let (Self::Add(statement)
-        | Self::Alter(statement)
-        | Self::Rename(statement)
-        | Self::Rekey(statement)
-        | Self::Mark(statement)) = self;
+        let (Self::Add(statement) | Self::Alter(statement) | Self::Rekey(statement) | Self::Mark(statement)) = self;
         statement
     }
 
@@ -346,17 +338,8 @@ impl Step {
     pub fn needs_order(&self, change: &Change<'_>) -> bool {
         match self {
             Self::Rekey(_) => true,
-            Self::Alter(_) | Self::Rename(_) => change.lineage.is_some(),
+            Self::Alter(_) => change.lineage.is_some(),
             Self::Add(_) | Self::Mark(_) => false,
-        }
-    }
-
-    /// Whether it had to precede rows that are written already. The marks order the renames of a change with an LSN.
-    pub fn is_overtaken(&self, change: &Change<'_>, newer: Newer) -> bool {
-        match self {
-            Self::Rekey(_) => newer != Newer::Nothing,
-            Self::Rename(_) => change.lsn == 0 && newer == Newer::OtherColumns,
-            Self::Add(_) | Self::Alter(_) | Self::Mark(_) => false,
         }
     }
 }

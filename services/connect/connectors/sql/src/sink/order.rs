@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use highwater_connect_api::{OffsetRanges, Origin, Record, Result, TopicLookup, TopicPartition};
+use highwater_connect_api::{Origin, Record, Result, TopicLookup, TopicPartition};
 
-use super::hints::Lineage;
 use super::offsets::OffsetTable;
 use super::queue::origin;
 use crate::database::Connection;
@@ -27,13 +26,15 @@ pub struct Order {
     waits: BTreeMap<TopicPartition, (i64, Instant)>,
 }
 
-/// What other partitions have written to a record's table, of the records that are newer than it.
+/// Where the other partitions are, compared with a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Newer {
-    Nothing,
-    /// Only rows with the record's names and types of columns.
-    SameColumns,
-    OtherColumns,
+pub enum Others {
+    /// One has older records to write.
+    Behind,
+    /// They have written all older records, and no others.
+    Level,
+    /// None is behind, and one may have written newer records.
+    Ahead,
 }
 
 impl Order {
@@ -60,60 +61,34 @@ impl Order {
         Ok(is_partitioned)
     }
 
-    /// Whether another partition has yet to write records that are older than this one.
-    pub async fn is_any_behind(
+    /// Compares the committed offsets of the other partitions with a record's timestamp.
+    pub async fn others(
         &mut self,
         connection: &mut Connection,
         offsets: &OffsetTable,
         record: &Record,
-    ) -> Result<bool> {
-        let older = self.others_before(record, record.timestamp).await?;
-        if older.is_empty() {
-            return Ok(false);
+    ) -> Result<Others> {
+        let own = &*origin(record).partition;
+        if !self.has_several_partitions(&own.topic).await? {
+            return Ok(Others::Level);
         }
+        let Some(timestamp) = record.timestamp else { return Ok(Others::Ahead) };
 
-        let (committed, _) = offsets.read_topic(connection, &origin(record).partition.topic, false).await?;
-        let mut ranges = older.iter().filter(|(_, range)| !range.is_empty());
-        Ok(ranges.any(|(partition, range)| committed.get(partition).is_none_or(|next| *next < range.end)))
-    }
+        let mut older = self.topics().offsets_before(&own.topic, timestamp).await?;
+        older.remove(own);
+        let (committed, _) = offsets.read_topic(connection, &own.topic, false).await?;
 
-    /// Reads the newer records that other partitions have passed. Their offsets alone do not tell, since those also
-    /// pass the markers of transactions and the rows of other tables.
-    pub async fn newer(
-        &mut self,
-        connection: &mut Connection,
-        offsets: &OffsetTable,
-        record: &Record,
-        own: &Lineage,
-    ) -> Result<Newer> {
-        let not_newer = self.others_before(record, record.timestamp.map(|own| own.saturating_add(1))).await?;
-        let (committed, _) = offsets.read_topic(connection, &origin(record).partition.topic, false).await?;
-
-        let mut passed = OffsetRanges::new();
-        for (partition, range) in not_newer {
-            if let Some(next) = committed.get(&partition).filter(|next| **next > range.end) {
-                passed.insert(partition, range.end..*next);
+        let mut others = Others::Level;
+        for (partition, range) in &older {
+            let next = committed.get(partition).copied().unwrap_or(range.start);
+            if next < range.end && !range.is_empty() {
+                return Ok(Others::Behind);
+            }
+            if next > range.end {
+                others = Others::Ahead;
             }
         }
-
-        let of_table = |header: &str| Lineage::parse(header).filter(|other| other.table == own.table);
-        if !self.topics().has_row(&passed, &|header| of_table(header).is_some()).await? {
-            return Ok(Newer::Nothing);
-        }
-        let differs =
-            |header: &str| of_table(header).is_some_and(|other| other.ids != own.ids || other.types != own.types);
-        Ok(if self.topics().has_row(&passed, &differs).await? { Newer::OtherColumns } else { Newer::SameColumns })
-    }
-
-    /// The offsets before a timestamp, in the other partitions of a record's topic.
-    async fn others_before(&mut self, record: &Record, timestamp: Option<i64>) -> Result<OffsetRanges> {
-        let own = &*origin(record).partition;
-        let is_partitioned = self.has_several_partitions(&own.topic).await?;
-        let Some(timestamp) = timestamp.filter(|_| is_partitioned) else { return Ok(OffsetRanges::new()) };
-
-        let mut ranges = self.topics().offsets_before(&own.topic, timestamp).await?;
-        ranges.remove(own);
-        Ok(ranges)
+        Ok(others)
     }
 
     /// For how long a record has held up its partition, counted from the first call for it.

@@ -54,12 +54,6 @@ pub const KEYS: &[Key] = &[
          where that is certain to be right, and otherwise stops.",
     ),
     Key::new(
-        "late.migrations.enabled",
-        KeyType::Boolean,
-        "Whether a new key or column name is applied although other partitions have written newer rows, which may \
-         then be replaced. Otherwise the task stops. The default is `true` only with `delete.enabled=false`.",
-    ),
-    Key::new(
         "exclusive.tables",
         KeyType::List,
         "The tables that only one topic writes to, and no application, as `NAME` or `SCHEMA.NAME`; `*` for all. A \
@@ -182,8 +176,6 @@ pub struct Settings {
     pub repair_deletes: Option<bool>,
     pub creates: bool,
     pub evolves: bool,
-    /// Whether a migration may follow newer rows of other partitions.
-    pub migrates_late: bool,
     pub placeholder: String,
     pub offsets_table: TableName,
     pub zone: TimeZone,
@@ -232,8 +224,6 @@ impl Settings {
             repair_deletes: given("repair.delete.enabled"),
             creates: is_basic || config.boolean("auto.create"),
             evolves: is_basic || config.boolean("auto.evolve"),
-            // A delete that is skipped passes a migration, and cannot be told from a row that is written.
-            migrates_late: given("late.migrations.enabled").unwrap_or(given("delete.enabled") == Some(false)),
             placeholder: config.string("unavailable.value.placeholder").to_owned(),
             offsets_table: offsets_table(config, dialect)?,
             zone: keys::time_zone(config)?,

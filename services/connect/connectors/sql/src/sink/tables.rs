@@ -17,7 +17,6 @@ use super::column_type::is_rounded;
 use super::definition::create_statement;
 use super::hints::Lineage;
 use super::migration::{Mark, Migration, Step};
-use super::order::Newer;
 use super::settings::{Action, Settings};
 use crate::database::{Class, Column, Connection, find_column};
 use crate::dialect::{Dialect, TableName};
@@ -59,14 +58,14 @@ pub struct Table {
 pub enum Target {
     /// It has a column for each field.
     Ready(Rc<Table>),
+    /// It is ready after a migration that must precede the newer records of all partitions.
+    Reshaped(Rc<Table>),
     /// It does not exist, and only rows would be deleted.
     Missing,
     /// It has to be altered, after the earlier writes to it are committed.
     InUse,
     /// It has to be altered by [`Tables::reshape`], after the older records of all partitions are committed.
     Unordered,
-    /// It has to be altered, but has newer rows that should have waited for that.
-    Overtaken,
     /// Its rows prevent a migration, as when they have no value for a new key.
     Outdated(Error),
 }
@@ -119,7 +118,7 @@ impl Tables {
         match (Migration { settings, table: &table, change }).next_step()? {
             None => Ok(Target::Ready(table)),
             Some(_) if is_in_use => Ok(Target::InUse),
-            Some(_) => self.migrate(connection, settings, change, None).await,
+            Some(_) => self.migrate(connection, settings, change, false).await,
         }
     }
 
@@ -129,19 +128,22 @@ impl Tables {
         connection: &mut Connection,
         settings: &Settings,
         change: &Change<'_>,
-        newer: Newer,
     ) -> Result<Target> {
-        self.migrate(connection, settings, change, Some(newer)).await
+        // Another task may have made it meanwhile.
+        let table = self.describe_with_attributes(connection, &change.table).await?;
+        match self.migrate(connection, settings, change, true).await? {
+            Target::Ready(altered) if table.is_reshaped(&altered, change) => Ok(Target::Reshaped(altered)),
+            other => Ok(other),
+        }
     }
 
     /// Alters a table step by step until it can take the change, and describes it anew before each step.
-    /// `newer` is known once the older records of all partitions are written.
     async fn migrate(
         &mut self,
         connection: &mut Connection,
         settings: &Settings,
         change: &Change<'_>,
-        newer: Option<Newer>,
+        is_ordered: bool,
     ) -> Result<Target> {
         let mut previous: Option<(Step, Result<()>)> = None;
         for _ in 0..STEPS_MAX {
@@ -149,10 +151,8 @@ impl Tables {
             let Some(step) = Migration { settings, table: &table, change }.next_step()? else {
                 return Ok(Target::Ready(table));
             };
-            match newer {
-                None if step.needs_order(change) => return Ok(Target::Unordered),
-                Some(newer) if step.is_overtaken(change, newer) => return Ok(Target::Overtaken),
-                None | Some(_) => {}
+            if !is_ordered && step.needs_order(change) {
+                return Ok(Target::Unordered);
             }
 
             let Some((_, outcome)) = previous.take().filter(|(previous, _)| *previous == step) else {
@@ -170,16 +170,14 @@ impl Tables {
                 Step::Mark(_) if error.kind != ErrorKind::Unavailable => {
                     self.unmarkable.insert(change.table.clone());
                 }
-                Step::Alter(statement) | Step::Rename(statement) | Step::Rekey(statement)
-                    if error.kind != ErrorKind::Unavailable =>
-                {
+                Step::Alter(statement) | Step::Rekey(statement) if error.kind != ErrorKind::Unavailable => {
                     let failure = Error::config(format_args!("{}, in: {statement}", error.cause));
                     if error.kind == ErrorKind::Data {
                         return Ok(Target::Outdated(failure.with_remedy(refill_remedy(&table))));
                     }
                     return Err(failure.with_remedy("Alter the table as its source was altered."));
                 }
-                Step::Add(_) | Step::Alter(_) | Step::Rename(_) | Step::Rekey(_) | Step::Mark(_) => return Err(error),
+                Step::Add(_) | Step::Alter(_) | Step::Rekey(_) | Step::Mark(_) => return Err(error),
             }
         }
         Err(Error::data("the record's fields compete for the same columns"))
@@ -258,6 +256,12 @@ impl Table {
             marks,
             columns,
         }
+    }
+
+    /// Whether `altered` has another key, or has renamed a column for a change that has no position to order it by.
+    fn is_reshaped(&self, altered: &Self, change: &Change<'_>) -> bool {
+        let mut pairs = self.columns.iter().zip(&altered.columns);
+        pairs.any(|(old, new)| old.is_primary != new.is_primary || (change.lsn == 0 && old.name != new.name))
     }
 
     /// `ByLogicalTableRouter` adds a field to keys. A table without that column does not merge several sources.

@@ -20,7 +20,7 @@ use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_partial_key, wa
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
-use super::order::{Newer, Order};
+use super::order::{Order, Others};
 use super::outdated::OutdatedTables;
 use super::queue::{Queue, origin};
 use super::replacement::{Barrier, Verdict};
@@ -333,10 +333,9 @@ impl Writer {
         change.is_split = change.other_key.is_some() && self.order.has_several_partitions(topic).await?;
 
         let write = match self.prepare_table(record, &mut change, offsets, prepared).await? {
-            Target::Ready(table) => Write::new(table, &change, settings)?,
+            Target::Ready(table) | Target::Reshaped(table) => Write::new(table, &change, settings)?,
             Target::Missing => return Ok(true),
             Target::InUse | Target::Unordered => return Ok(false),
-            Target::Overtaken => return Err(divergence::late_migration(origin(record), &change.table)),
             Target::Outdated(error) if settings.truncates && change.is_envelope => {
                 prepared.outdated.push((TopicPartition::clone(&origin(record).partition), change.table, error));
                 return Ok(false);
@@ -393,21 +392,17 @@ impl Writer {
 
         let waited = order.note_wait(origin);
         let is_early = waited < MIGRATION_WAIT_MIN && order.has_several_partitions(topic).await?;
-        if is_early || order.is_any_behind(connection, offsets, record).await? {
+        let others = order.others(connection, offsets, record).await?;
+        if is_early || others == Others::Behind {
             self.report_wait(origin, waited, "all partitions have reached a migration");
             return Ok(target);
         }
 
-        let newer = match change.lineage {
-            Some(lineage) => order.newer(connection, offsets, record, lineage).await?,
-            None => Newer::Nothing,
-        };
-        let target = tables.reshape(connection, settings, change, newer).await?;
-        if !matches!(target, Target::Overtaken) || !settings.migrates_late {
-            return Ok(target);
+        let target = tables.reshape(connection, settings, change).await?;
+        if let (Target::Reshaped(table), Others::Ahead) = (&target, others) {
+            prepared.note_hazard(Hazard::Migration, record, &table.name);
         }
-        prepared.note_hazard(Hazard::Migration, record, &settings.dialect.table(&change.table));
-        tables.reshape(connection, settings, change, Newer::Nothing).await
+        Ok(target)
     }
 
     /// Returns false if one half of a change of a row's key has to wait for the other.
@@ -428,8 +423,8 @@ impl Writer {
         let is_overdue = waited >= MOVE_WAIT_MIN;
 
         // Without an LSN, the saved values may be those of an equal, earlier change.
-        let is_behind =
-            (is_overdue || change.lsn == 0) && self.order.is_any_behind(&mut self.connection, offsets, record).await?;
+        let is_behind = (is_overdue || change.lsn == 0)
+            && self.order.others(&mut self.connection, offsets, record).await? == Others::Behind;
         if !is_behind && self.connection.exists(query).await? {
             return Ok(true);
         }
