@@ -87,6 +87,15 @@ def labels_with_emojis_and_question_marks_are_exact(it: Capture) -> None:
     assert not it.repairs("moods")
 
 
+def a_question_mark_in_a_large_set_is_read(it: Capture) -> None:
+    members = "".join(f"'m{number}', " for number in range(63))
+    it.sql(f"CREATE TABLE tags (id int PRIMARY KEY, tag set({members}'why?')) CHARSET utf8mb4")
+    it.start()
+    it.catch_up()
+    it.sql("INSERT INTO tags VALUES (1, 'why?')")
+    it.expect_equal("tags")
+
+
 def labels_are_read_with_select_or_their_values_name_the_grant(it: Capture) -> None:
     """Only MySQL 8 needs the grant. Values without a doubtful label pass meanwhile."""
     user = "moody@'127.0.0.1'"
@@ -207,7 +216,7 @@ def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
     it.expect_equal("items")
 
 
-LABEL_CHECKS = [labels_with_emojis_and_question_marks_are_exact,
+LABEL_CHECKS = [labels_with_emojis_and_question_marks_are_exact, a_question_mark_in_a_large_set_is_read,
                 labels_are_read_with_select_or_their_values_name_the_grant]
 CHECKS = [*LABEL_CHECKS,
           ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,

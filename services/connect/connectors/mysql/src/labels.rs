@@ -73,13 +73,14 @@ async fn read(table: &TableName, column: &Column, shared: &mut Shared) -> Result
 
     let connection = &mut shared.connection;
     let labels = complete(column, select_recursively(connection, table, column, &numbers).await)?;
-    if labels.is_some() || shared.server.dialect.is_mariadb {
+    if labels.is_some() {
         return Ok(labels);
     }
     complete(column, select_from_copy(connection, table, column, &numbers).await)
 }
 
 /// This needs no privilege. MySQL 8 returns the numbers, since it turns the column into a `VARCHAR`.
+/// MariaDB fails at the late members of a large `SET`.
 async fn select_recursively(
     connection: &mut Connection,
     table: &TableName,
