@@ -316,23 +316,22 @@ def a_deleted_index_of_events_stops_the_task(it: Setting) -> None:
 
 def a_late_event_for_an_expired_index_stops_nothing(it: Setting) -> None:
     producer = Producer({"bootstrap.servers": it.broker.bootstrap})
-    now_ms = int(time.time() * 1000)
-    yesterday_ms = now_ms - 86_400_000
+    yesterday_ms = int(time.time() * 1000) - 86_400_000
 
     def write(timestamp_ms: int) -> None:
         producer.produce("daily", value="{}", timestamp=timestamp_ms)
         assert producer.flush(60) == 0
 
+    # The partition has had only this index.
     write(yesterday_ms)
-    write(now_ms)
     it.start("daily", {"key.ignore": True, "transforms": "day",
                        "transforms.day.type": "org.apache.kafka.connect.transforms.TimestampRouter"})
-    it.wait_for_commit("daily", 2)
+    it.wait_for_commit("daily", 1)
     it.stop("daily")
     it.search.call("DELETE", time.strftime("/daily-%Y%m%d", time.gmtime(yesterday_ms / 1000)))
     write(yesterday_ms)
     it.worker.call("PUT", "/connectors/daily/resume")
-    it.wait_for_commit("daily", 3)
+    it.wait_for_commit("daily", 2)
 
 
 def a_deleted_data_stream_stops_the_task_but_its_retention_does_not(it: Setting) -> None:

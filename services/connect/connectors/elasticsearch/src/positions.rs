@@ -346,11 +346,6 @@ impl Position {
         self.indices.get(name).is_some_and(|known| incarnation::is_deleted(known, current))
     }
 
-    /// Whether its records have gone to several indices.
-    pub(crate) fn is_spread(&self) -> bool {
-        self.indices.len() > 1
-    }
-
     pub(crate) fn is_replay(&self, offset: i64) -> bool {
         offset < self.written
     }

@@ -166,7 +166,7 @@ impl SearchSink {
         Ok(Some(Item { origin, target, id, action, version, document }))
     }
 
-    /// Fails at a target that was deleted, unless that may be the retention of events which have an index for each day.
+    /// Fails at a target that was deleted, unless that may be the retention of events that are routed by their day.
     fn handle_deletion(&self, record: &Record, target: &str) -> Result<()> {
         if self.settings.ignores_deletions {
             return Ok(());
@@ -175,7 +175,8 @@ impl SearchSink {
         let cause = format!("the index {target} was deleted, and lacks the earlier records");
         let remedy = "To write them again, stop the connector, reset its offsets, and resume it. To do without them, \
                       set behavior.on.deleted.index=ignore.";
-        if self.settings.has_rows(&record.topic) || !self.positions.of(&origin_of(record).partition).is_spread() {
+        let is_routed = *record.topic != *origin_of(record).partition.topic;
+        if self.settings.has_rows(&record.topic) || !is_routed {
             return Err(Error::config(cause).with_remedy(remedy));
         }
         self.warnings.raise_lasting(WarningKind::SnapshotNeeded, target, format!("{cause}. {remedy}"));
