@@ -250,7 +250,8 @@ def a_repair_deletes_the_documents_that_its_source_has_lost(it: Setting) -> None
         expect(range(600, 1800))
 
         # A restart does not apply the repair again, and a replay does.
-        wait_for("the receipts", lambda: len(consume(it.broker.bootstrap, "__connect-repairs")) == 4)
+        wait_for("the receipts", lambda: sum(b" written by " not in record.key()
+                                             for record in consume(it.broker.bootstrap, "__connect-repairs")) == 4)
         it.stop(topic)
         it.shop[topic].insert_one({"_id": {"id": 1800}})
         it.worker.call("PUT", f"/connectors/{topic}/resume")

@@ -61,7 +61,7 @@ class Capture:
     def notices(self) -> list[tuple[str, int]]:
         """For each repair and truncation, its table's topic and the offset at which it has begun."""
         return [(it.key().decode(), sum(json.loads(it.value())["begins"]))
-                for it in consume(self.bootstrap, "__connect-repairs")]
+                for it in consume(self.bootstrap, "__connect-repairs") if b" " not in it.key()]
 
     def copy(self, table: str) -> list[dict]:
         """The rows of a consumer that stores them by key and applies the notices."""

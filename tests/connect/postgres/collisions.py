@@ -1,8 +1,9 @@
 """Names that become equal in topics and fields."""
 import json
 
+from capture import WORKER
 from harness import wait_for
-from servers import consume
+from servers import Worker, consume
 
 
 def colliding_names_stop_the_task(it):
@@ -28,14 +29,19 @@ def a_new_table_stops_the_task_before_it_writes_to_anothers_topic(it):
     it.expect("a_b", [("r", 1)])
 
 
-def a_truncation_spares_the_rows_of_another_connector(it):
+def expect_doubtful_truncation(it, other):
+    """`other` is the worker of a second connector, whose table has the topic of the first one's."""
     it.sql('CREATE TABLE "a b" (id int PRIMARY KEY); CREATE TABLE a_b (id int PRIMARY KEY)')
     it.sql('INSERT INTO "a b" VALUES (1); INSERT INTO a_b VALUES (2)')
     it.start({"table.include.list": "public.a b", "skipped.operations": "none"})
     it.expect("a_b", [("r", 1)])
-    it.start({"table.include.list": "public.a_b", "topic.prefix": "db", "slot.name": "other",
-              "publication.name": "other"}, name="other")
-    wait_for("the other's topic", lambda: it.worker.call("GET", "/connectors/other/topics")["other"]["topics"])
+    other.put("other", it.database.capture("db") | {"table.include.list": "public.a_b", "slot.name": "other",
+                                                    "publication.name": "other"})
+    wait_for("the other's topic", lambda: other.call("GET", "/connectors/other/topics")["other"]["topics"])
+    it.expect("a_b", [("r", 1), ("r", 2)])
+    other.call("PUT", "/connectors/other/stop")
+    other.wait_for_tasks("other", count=0)
+    other.call("PUT", "/connectors/other/topics/reset")
 
     it.sql('TRUNCATE "a b"')
     wait_for("the truncation", lambda: len(it.events("a_b")) == 3)
@@ -44,5 +50,13 @@ def a_truncation_spares_the_rows_of_another_connector(it):
     assert ("__highwater.doubt", b"true") in consume(it.bootstrap, "db.public.a_b")[-1].headers()
 
 
+def a_truncation_spares_the_rows_of_another_connector(it):
+    expect_doubtful_truncation(it, it.worker)
+
+
+def a_truncation_spares_the_rows_of_another_group(it):
+    expect_doubtful_truncation(it, it.enter(Worker(it.bootstrap, WORKER, group="others")))
+
+
 CHECKS = [colliding_names_stop_the_task, a_new_table_stops_the_task_before_it_writes_to_anothers_topic,
-          a_truncation_spares_the_rows_of_another_connector]
+          a_truncation_spares_the_rows_of_another_connector, a_truncation_spares_the_rows_of_another_group]

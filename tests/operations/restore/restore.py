@@ -172,7 +172,7 @@ def stopped_services_return_after_the_log_has_grown_again(scene: Scene, witness:
     assert archived <= set(scene.in_archive()), "the objects with lost records stay"
     for worker, name in [(scene.worker, "table"), (scene.worker, "archive"), (scene.mirror, "mirror")]:
         await_status(worker, name, "was restored")
-    wait_for_messages(cluster.bootstrap, "__connect-repairs", 1)
+    wait_for("a notice", lambda: any(b" " not in it.key() for it in consume(cluster.bootstrap, "__connect-repairs")))
     print("a state folder, two sinks and a mirror skipped no new record, and the capture has repaired its table")
 
 

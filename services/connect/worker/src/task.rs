@@ -40,7 +40,11 @@ pub(crate) enum Request {
     /// A source task has fenced its predecessors, and needs its offsets.
     Offsets(oneshot::Sender<Result<ConnectorOffsets>>),
     /// A source task asks whether another connector writes to a topic.
-    HasOtherWriter(Arc<str>, oneshot::Sender<bool>),
+    HasOtherWriter {
+        topic: Arc<str>,
+        claimants: BTreeSet<String>,
+        reply: oneshot::Sender<bool>,
+    },
     Started,
     Log(Level, String),
 }

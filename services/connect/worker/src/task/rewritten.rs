@@ -19,6 +19,7 @@ use crate::waiting::timeout;
 /// How long a read waits for records that exist. The sink may hold locks meanwhile.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(15);
 const RECORDS_MAX: usize = 2000;
+const CONSUMER_KEYS: [(&str, &str); 2] = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
 
 /// How far a topic is read again.
 pub(super) struct Cursor {
@@ -48,12 +49,23 @@ impl Cursor {
         Self { begins, session: None, partitions: BTreeMap::new(), has_gaps: false }
     }
 
+    /// Reads from the start, and past open transactions, of which one may be the task's own.
+    pub fn uncommitted(run: &Run) -> Result<Self> {
+        let fixed = [&CONSUMER_KEYS[..], &[("isolation.level", "read_uncommitted")]].concat();
+        let session = run.recipe.session(&run.host, Role::Consumer, &fixed)?;
+        Ok(Self { session: Some(session), ..Self::new(Vec::new()) })
+    }
+
     pub fn rewind(&mut self) {
         *self = Self::new(std::mem::take(&mut self.begins));
     }
 
     /// The next records of one partition that are below its end.
-    async fn next(&mut self, run: &Run, ends: &SinkOffsets) -> Result<Option<(TopicPartition, Vec<records::Record>)>> {
+    pub async fn next(
+        &mut self,
+        run: &Run,
+        ends: &SinkOffsets,
+    ) -> Result<Option<(TopicPartition, Vec<records::Record>)>> {
         let session = match &self.session {
             Some(session) => session.clone(),
             None => self.session.insert(open_session(run)?).clone(),
@@ -160,6 +172,5 @@ impl Rewritten for Rereader<'_> {
 
 /// A consumer with the sink's credentials, which reports a position that is out of range.
 pub(super) fn open_session(run: &Run) -> Result<Session> {
-    let fixed = [("allow.auto.create.topics", "false"), ("auto.offset.reset", "none")];
-    run.recipe.session(&run.host, Role::Consumer, &fixed)
+    run.recipe.session(&run.host, Role::Consumer, &CONSUMER_KEYS)
 }

@@ -4,6 +4,7 @@
 //! one always resumes from what is committed, whatever has become of the last transaction.
 
 mod announcements;
+mod claims;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -21,6 +22,7 @@ use highwater_connect_api::{
 };
 use tokio::sync::oneshot;
 
+use self::claims::Claims;
 use super::{REPORTED_TOPICS_MAX, Request, Run, TopicRules, wrong_direction};
 use crate::Bug;
 use crate::admin::Admin;
@@ -63,6 +65,7 @@ struct Writer<'a> {
     topic_ids: BTreeMap<String, TopicId>,
     /// Topics for which the owner's permission has been checked. The main thread keeps checking it.
     writable_topics: BTreeSet<Arc<str>>,
+    claims: Claims,
     stored: ConnectorOffsets,
     /// The leader epoch of the offsets topic at the last commit.
     offsets_epoch: Option<LeaderEpoch>,
@@ -130,6 +133,7 @@ async fn start(run: &Run) -> Result<(Writer<'_>, Box<dyn Source>)> {
         size_limits: BTreeMap::new(),
         topic_ids: BTreeMap::new(),
         writable_topics: BTreeSet::new(),
+        claims: Claims::default(),
         stored,
         offsets_epoch: None,
         boundary,
@@ -256,6 +260,7 @@ impl Writer<'_> {
             let Some(record) = self.convert(record).await? else { continue };
             if topic.as_ref() != Some(&record.topic) {
                 self.prepare_topic(topic.insert(Arc::clone(&record.topic))).await?;
+                self.claims.note(&record);
             }
 
             let size = size_of_record(&record);
@@ -380,6 +385,8 @@ impl Writer<'_> {
     }
 
     async fn send(&mut self, records: Vec<OutgoingRecord>) -> Result<()> {
+        self.maybe_send_claims().await?;
+
         self.open.records += records.len() as u64;
         self.in_flight.push_back(self.producer.produce(records));
         self.wait_for_acknowledgements(PORTIONS_MAX - 1).await

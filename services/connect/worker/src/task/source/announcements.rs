@@ -1,14 +1,15 @@
 //! Announces the [repairs](highwater_connect_api::repair) of a source, with any doubt about deleting rows.
 
-use super::Writer;
-use crate::task::notice::{self, Begin, Notice};
-use crate::task::{Request, Run};
+use std::sync::Arc;
+
 use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::repair::{self, Provenance, Step};
 use highwater_connect_api::{Error, Record, Result, tolerates_errors};
-use std::sync::Arc;
-use tokio::sync::oneshot;
+
+use super::Writer;
+use crate::task::Run;
+use crate::task::notice::{self, Begin, Notice};
 
 impl Writer<'_> {
     /// A truncation must not empty a copy of a topic that has other tables' rows too. Its notice then decides.
@@ -80,7 +81,7 @@ impl Writer<'_> {
     }
 
     /// Why a topic may have wanted rows that a repair does not write again.
-    async fn doubt_about(&self, topic: &Arc<str>) -> Result<Option<String>> {
+    async fn doubt_about(&mut self, topic: &Arc<str>) -> Result<Option<String>> {
         let doubts = [
             (self.has_other_writer(topic).await?, "another connector writes to the topic"),
             (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
@@ -88,11 +89,5 @@ impl Writer<'_> {
             (tolerates_errors(&self.run.recipe.common), "errors.tolerance lets the source skip rows"),
         ];
         Ok(doubts.into_iter().find_map(|(applies, doubt)| applies.then(|| doubt.to_owned())))
-    }
-
-    async fn has_other_writer(&self, topic: &Arc<str>) -> Result<bool> {
-        let (reply, answer) = oneshot::channel();
-        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
-        answer.await.map_err(Error::failed)
     }
 }
