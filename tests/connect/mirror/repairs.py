@@ -5,7 +5,7 @@ import time
 
 import psycopg
 from confluent_kafka import OFFSET_END, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 from harness import Broker, wait_for
 from servers import Postgres, Worker, consume, produce, wait_for_messages
 
@@ -106,6 +106,33 @@ def a_repair_in_a_backlog_begins_at_the_same_records(it: Pipeline) -> None:
     it.expect_exact_begins()
 
 
+def a_reset_of_the_mirror_brings_no_lost_row_back(it: Pipeline) -> None:
+    copied = len(consume(it.target.bootstrap, COPY))
+    it.stop_mirror()
+    it.worker.call("DELETE", "/connectors/mirror/offsets")
+    it.resume_mirror()
+
+    wait_for_messages(it.target.bootstrap, COPY, 2 * copied)
+    it.expect_exact_begins()
+    it.expect_equal()
+
+
+def a_repair_in_a_new_source_topic_begins_after_the_old_records(it: Pipeline) -> None:
+    it.stop_mirror()
+    admin = AdminClient({"bootstrap.servers": it.source.bootstrap})
+    admin.delete_topics([TOPIC])[TOPIC].result()
+    it.wait("the deletion", lambda: TOPIC not in admin.list_topics().topics)
+    admin.create_topics([NewTopic(TOPIC, PARTITIONS, 1)])[TOPIC].result()
+
+    # Most partitions of the new topic stay empty, and get no offset sync.
+    earlier = len(notices(it.source, TOPIC))
+    it.database.sql("INSERT INTO wares VALUES (1); TRUNCATE wares; INSERT INTO wares VALUES (2)")
+    it.wait("the repair", lambda: len(notices(it.source, TOPIC)) > earlier)
+    it.resume_mirror()
+    it.expect_exact_begins()
+    it.expect_equal()
+
+
 def a_notice_is_relayed_once_and_after_all_its_records(it: Pipeline) -> None:
     earlier = len(notices(it.target, COPY))
     it.stop_mirror()
@@ -165,8 +192,9 @@ def main() -> None:
           Worker(target.bootstrap) as worker):
         pipeline = Pipeline(database, source, target, capture, worker)
         for check in (a_copy_loses_the_rows_that_its_table_has_lost, a_repair_in_a_backlog_begins_at_the_same_records,
-                      a_notice_is_relayed_once_and_after_all_its_records,
-                      a_repair_whose_records_have_expired_is_reported):
+                      a_reset_of_the_mirror_brings_no_lost_row_back, a_notice_is_relayed_once_and_after_all_its_records,
+                      a_repair_whose_records_have_expired_is_reported,
+                      a_repair_in_a_new_source_topic_begins_after_the_old_records):
             check(pipeline)
             print(f"mirror: {check.__name__} passed", flush=True)
         a_source_that_denies_its_notices_is_still_copied(target, worker)

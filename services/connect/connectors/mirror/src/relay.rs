@@ -3,11 +3,13 @@
 //! * The task that has partition 0 relays a topic's notices. The offset syncs tell it how far the other tasks are.
 //! * A notice is relayed once all partitions are copied up to its ends. Until then no newer one replaces it, so
 //!   frequent repairs cannot starve a copy that lags.
+//! * A notice is relayed again if records from before its repair are copied again.
 //! * A notice is dropped if the copy may lack some of the repair's records, since sinks would delete their rows.
 //! * The work is done in *rounds*, while the task waits for records. No failure of a round holds up any record.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -18,7 +20,7 @@ use highwater_connect_api::{
     SourcePartition, TopicPartition, WarningKind, Warnings,
 };
 use highwater_wire::records::Record;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::bounds::Bounds;
@@ -33,6 +35,8 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const DENIED_INTERVAL: Duration = Duration::from_secs(60);
 /// The field of the source partition that has the last notice of a topic.
 const PARTITION_FIELD: &str = "repairs_of";
+/// The field of its offset that has the result of [`Translator::sum_rewinds`].
+const REWINDS_FIELD: &str = "rewinds";
 
 /// The source topics whose partition 0 a task has.
 type Topics = Rc<BTreeMap<String, TopicIds>>;
@@ -165,10 +169,18 @@ impl Translator {
         sleep(if self.failure.as_ref().is_some_and(is_denial) { DENIED_INTERVAL } else { ROUND_INTERVAL }).await;
         self.failure = self.notices.catch_up(&mut self.source).await.err();
 
+        if !topics.keys().any(|topic| self.notices.newest.contains_key(topic)) {
+            return self;
+        }
+        if let Err(error) = self.read_syncs().await {
+            report_delay(&self.source.warnings, &self.syncs.partition.topic, &error);
+            return self;
+        }
+        self.source.warnings.clear(WarningKind::Other, &self.syncs.partition.topic);
+
         for (topic, ids) in topics.iter() {
-            let Some((id, notice)) = self.waiting.remove(topic).or_else(|| self.notices.newest.remove(topic)) else {
-                continue;
-            };
+            let next = self.waiting.remove(topic).or_else(|| self.notices.newest.get(topic).cloned());
+            let Some((id, notice)) = next else { continue };
             if let Err(error) = self.handle(id, &notice, *ids).await {
                 report_delay(&self.source.warnings, &subject(topic), &error);
                 self.waiting.insert(topic.clone(), (id, notice));
@@ -177,22 +189,28 @@ impl Translator {
         self
     }
 
+    async fn read_syncs(&mut self) -> Result<()> {
+        self.permit.require(Need::topic(AclOperation::Read, &self.syncs.partition.topic)).await?;
+        self.syncs.catch_up().await
+    }
+
     async fn handle(&mut self, id: i64, notice: &Notice, ids: TopicIds) -> Result<()> {
-        let topic = &*notice.topic;
-        let partition = SourcePartition::new([("cluster", &*self.naming.source), (PARTITION_FIELD, topic)]);
-        let offset = Object::from_iter([
-            ("id".to_owned(), json!(id.to_string())),
-            ("target_topic_id".to_owned(), json!(ids.target.to_string())),
-        ]);
-        if self.settled.get(&partition) == Some(&offset) {
+        // The notice is for an earlier topic of this name, or for a later one that the task has yet to find.
+        if notice.topic_id != ids.source.to_string() {
             return Ok(());
         }
 
-        // The notice is for an earlier topic of this name, or for a later one that the task has yet to find.
-        if notice.topic_id != ids.source.to_string() {
-            self.notices.newest.entry(topic.to_owned()).or_insert_with(|| (id, notice.clone()));
+        let topic = &*notice.topic;
+        let partition = SourcePartition::new([("cluster", &*self.naming.source), (PARTITION_FIELD, topic)]);
+        let mut offset = Object::from_iter([
+            ("id".to_owned(), json!(id.to_string())),
+            ("target_topic_id".to_owned(), json!(ids.target.to_string())),
+        ]);
+        let rewinds = self.sum_rewinds(notice, ids);
+        if self.settled.get(&partition).is_some_and(|settled| covers(settled, &offset, rewinds)) {
             return Ok(());
         }
+        offset.insert(REWINDS_FIELD.to_owned(), json!(rewinds));
 
         let verdict = self.translate(notice, ids).await?;
         self.source.warnings.clear(WarningKind::Other, &subject(topic));
@@ -209,21 +227,22 @@ impl Translator {
         Ok(())
     }
 
+    /// Grows whenever a task copies records from before the repair again, which bring its extra rows back.
+    fn sum_rewinds(&self, notice: &Notice, ids: TopicIds) -> i64 {
+        let rewinds = repaired_offsets(notice)
+            .into_iter()
+            .filter_map(|(source, offsets)| self.syncs.syncs.last_rewind(&source, offsets.start, ids.target));
+        rewinds.fold(0, i64::saturating_add)
+    }
+
     async fn translate(&mut self, notice: &Notice, ids: TopicIds) -> Result<Verdict> {
         let remote = self.naming.remote(&notice.topic);
-        self.permit.require(Need::topic(AclOperation::Read, &self.syncs.partition.topic)).await?;
         self.permit.require(Need::topic(AclOperation::Read, &remote)).await?;
-        self.syncs.catch_up().await?;
 
-        // A partition that was added during the repair begins at 0.
-        let mut repaired = BTreeMap::new();
-        for ((index, end), begin) in (0..).zip(&notice.ends).zip(notice.begins.iter().chain(std::iter::repeat(&0))) {
-            repaired.insert(TopicPartition::new(&*notice.topic, PartitionIndex(index)), *begin..*end);
-        }
-
+        let repaired = repaired_offsets(notice);
         let mut ends = Vec::new();
         for (source, offsets) in &repaired {
-            let interval = self.syncs.syncs.interval(source, offsets.end, ids.target);
+            let interval = self.syncs.syncs.last_interval(source, offsets.end, ids);
             let Some(end) = self.bounds.find_end(source, offsets.end, interval).await? else {
                 return Ok(Verdict::Wait);
             };
@@ -234,7 +253,7 @@ impl Translator {
         let mut is_complete = true;
         for ((source, offsets), end) in repaired.iter().zip(&ends) {
             let copy = TopicPartition::new(&*remote, source.index);
-            let interval = self.syncs.syncs.interval(source, offsets.start, ids.target);
+            let interval = self.syncs.syncs.last_interval(source, offsets.start, ids);
             let found = self.bounds.find_begin([source, &copy], offsets.clone(), interval, *end).await?;
             let Some(begin) = found else { return Ok(Verdict::Wait) };
             is_complete &= begin.is_confirmed;
@@ -260,6 +279,19 @@ impl Translator {
         let topic_id = ids.target.to_string();
         Ok(Verdict::Relay(Notice { topic: remote.into(), topic_id, begins, ends, ..notice.clone() }))
     }
+}
+
+/// A partition that was added during the repair begins at 0.
+fn repaired_offsets(notice: &Notice) -> BTreeMap<TopicPartition, Range<i64>> {
+    let partitions = (0..).map(|index| TopicPartition::new(&*notice.topic, PartitionIndex(index)));
+    let begins = notice.begins.iter().chain(std::iter::repeat(&0));
+    partitions.zip(begins.zip(&notice.ends).map(|(begin, end)| *begin..*end)).collect()
+}
+
+/// Whether a stored offset has these fields, and has seen all rewinds. Compaction of the syncs can hide some later.
+fn covers(settled: &Object, fields: &Object, rewinds: i64) -> bool {
+    let seen = settled.get(REWINDS_FIELD).and_then(Value::as_i64).unwrap_or(0);
+    seen >= rewinds && fields.iter().all(|(name, value)| settled.get(name) == Some(value))
 }
 
 fn is_denial(error: &Error) -> bool {

@@ -491,7 +491,7 @@ impl Source for SourceTask {
 
             let sync = OffsetSync::after(copied.last_sync, span.end, target_end, span.count);
             copied.last_sync = Some(sync);
-            annotations.push(sync.record(topic, partition, span.start, copied.ids.target));
+            annotations.push(sync.record(topic, partition, span.start, copied.ids));
         }
         annotations
     }

@@ -9,7 +9,8 @@
 //! * A sync applies only to the incarnation of the target topic that it was written for.
 //!
 //! A record begins like Java's. Its key also has a slot, so that compaction keeps a history that thins out with age:
-//! what a group repeats is a fraction of its lag. Its value also has the run and the target topic's id.
+//! what a group repeats is a fraction of its lag. Its value also has the run, the target topic's id, the first source
+//! offset that the sync adds, and the source topic's id.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use highwater_connect_api::TopicPartition;
 use highwater_wire::Uuid;
 
 use crate::format::{put_partition, take_partition};
+use crate::replica::TopicIds;
 
 /// How many syncs compaction keeps for each power of two.
 const SLOTS_PER_LEVEL: i64 = 8;
@@ -28,6 +30,8 @@ const SLOTS_PER_LEVEL: i64 = 8;
 const RECENT_TOTAL: usize = 500_000;
 const RECENT_MIN: usize = 16;
 const RECENT_MAX: usize = 16_384;
+/// How many rewinds are kept of one partition.
+const REWINDS_MAX: usize = 16;
 
 /// Every record of the source partition from `source_end` on is copied to `target_end` or later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +51,7 @@ impl OffsetSync {
     }
 
     /// The sync as a record. `source_start` is the offset of the first record that it adds.
-    pub fn record(self, topic: &Arc<str>, source: &TopicPartition, source_start: i64, target: Uuid) -> OutgoingRecord {
+    pub fn record(self, topic: &Arc<str>, source: &TopicPartition, source_start: i64, ids: TopicIds) -> OutgoingRecord {
         let mut key = Vec::new();
         put_partition(&mut key, source);
         key.put_u16(slot(source_start, self.source_end));
@@ -57,7 +61,9 @@ impl OffsetSync {
         value.put_i64(self.source_end - 1);
         value.put_i64(self.target_end - 1);
         value.put_i64(self.run);
-        value.put_u128(target.0);
+        value.put_u128(ids.target.0);
+        value.put_i64(source_start);
+        value.put_u128(ids.source.0);
 
         OutgoingRecord {
             topic: Arc::clone(topic),
@@ -86,7 +92,7 @@ fn slot(source_start: i64, source_end: i64) -> u16 {
 }
 
 /// The stretch between the two syncs around a source offset. It is empty in the target if no later sync exists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Interval {
     pub source_start: i64,
     pub target_start: i64,
@@ -105,6 +111,48 @@ struct History {
     target: Uuid,
     slots: BTreeMap<u16, OffsetSync>,
     recent: VecDeque<OffsetSync>,
+    /// The source topic of the newest sync, if that names it.
+    source: Option<Uuid>,
+    /// Where the task has gone back in the source, as after a reset or in a new topic. The newest is first.
+    rewinds: VecDeque<OffsetSync>,
+}
+
+impl History {
+    fn syncs(&self) -> impl Iterator<Item = &OffsetSync> + Clone {
+        self.slots.values().chain(&self.recent)
+    }
+
+    /// Takes the origin of the next sync.
+    fn maybe_rewind(&mut self, source_start: i64, source: Uuid) {
+        let is_recreated = self.source.replace(source).is_some_and(|earlier| earlier != source);
+        let source_end = if is_recreated { 0 } else { source_start };
+        let Some(last) = self.recent.front().filter(|last| source_end < last.source_end) else { return };
+
+        self.rewinds.retain(|rewind| rewind.source_end < source_end);
+        self.rewinds.push_front(OffsetSync { source_end, target_end: last.target_end, run: 0 });
+        self.rewinds.truncate(REWINDS_MAX);
+    }
+
+    /// Whether the task has gone back to before a sync since it has written it.
+    fn is_rewound(&self, sync: &OffsetSync) -> bool {
+        self.rewinds.iter().any(|rewind| sync.target_end <= rewind.target_end && sync.source_end > rewind.source_end)
+    }
+}
+
+impl Interval {
+    fn around<'a>(offset: i64, syncs: impl Iterator<Item = &'a OffsetSync> + Clone) -> Self {
+        let before = syncs.clone().filter(|sync| sync.source_end <= offset).max_by_key(|sync| sync.target_end);
+        let source_start = before.map_or(0, |sync| sync.source_end);
+        let target_start = before.map_or(0, |sync| sync.target_end);
+
+        let after = syncs.filter(|sync| sync.target_end > target_start).min_by_key(|sync| sync.target_end);
+        Self {
+            source_start,
+            target_start,
+            target_end: after.map_or(target_start, |sync| sync.target_end),
+            is_dense: after.is_some_and(|sync| sync.source_end.saturating_sub(sync.run) == source_start),
+        }
+    }
 }
 
 impl Syncs {
@@ -124,6 +172,11 @@ impl Syncs {
             *history = History { target, ..History::default() };
         }
 
+        // Stored syncs may end with the target topic's id.
+        if let (Ok(source_start), Ok(source)) = (value.try_get_i64(), value.try_get_u128()) {
+            history.maybe_rewind(source_start, Uuid(source));
+        }
+
         let sync = OffsetSync { source_end, target_end, run };
         history.slots.insert(slot, sync);
         history.recent.push_front(sync);
@@ -133,26 +186,34 @@ impl Syncs {
 
     /// The offset in the topic `target` at which a group continues; `None` if only the start is safe.
     pub fn translate(&self, source: &TopicPartition, offset: i64, target: Uuid) -> Option<i64> {
-        let history = self.0.get(source).filter(|history| history.target == target)?;
-        history.slots.values().chain(&history.recent).filter_map(|sync| sync.bound(offset)).max()
+        self.history(source, target)?.syncs().filter_map(|sync| sync.bound(offset)).max()
     }
 
     /// The interval of a source offset in the topic `target`.
     pub fn interval(&self, source: &TopicPartition, offset: i64, target: Uuid) -> Interval {
-        let history = self.0.get(source).filter(|history| history.target == target);
-        let syncs = || history.into_iter().flat_map(|history| history.slots.values().chain(&history.recent));
+        Interval::around(offset, self.history(source, target).into_iter().flat_map(History::syncs))
+    }
 
-        let before = syncs().filter(|sync| sync.source_end <= offset).max_by_key(|sync| sync.target_end);
-        let source_start = before.map_or(0, |sync| sync.source_end);
-        let target_start = before.map_or(0, |sync| sync.target_end);
-
-        let after = syncs().filter(|sync| sync.target_end > target_start).min_by_key(|sync| sync.target_end);
-        Interval {
-            source_start,
-            target_start,
-            target_end: after.map_or(target_start, |sync| sync.target_end),
-            is_dense: after.is_some_and(|sync| sync.source_end.saturating_sub(sync.run) == source_start),
+    /// The interval in which the record at a source offset is copied for the last time, as far as is known.
+    pub fn last_interval(&self, source: &TopicPartition, offset: i64, ids: TopicIds) -> Interval {
+        let Some(history) = self.history(source, ids.target) else { return Interval::default() };
+        if history.source.is_some_and(|source| source != ids.source) {
+            // All that the copy has is from an earlier topic.
+            let end = history.recent.front().map_or(0, |last| last.target_end);
+            return Interval { target_start: end, target_end: end, ..Interval::default() };
         }
+
+        Interval::around(offset, history.syncs().filter(|sync| !history.is_rewound(sync)).chain(&history.rewinds))
+    }
+
+    /// The offset in the topic `target` from which records below a source offset were last copied again.
+    pub fn last_rewind(&self, source: &TopicPartition, offset: i64, target: Uuid) -> Option<i64> {
+        let rewinds = &self.history(source, target)?.rewinds;
+        rewinds.iter().find(|rewind| rewind.source_end < offset).map(|rewind| rewind.target_end)
+    }
+
+    fn history(&self, source: &TopicPartition, target: Uuid) -> Option<&History> {
+        self.0.get(source).filter(|history| history.target == target)
     }
 }
 
@@ -161,6 +222,7 @@ mod tests {
     use super::*;
 
     const TARGET: Uuid = Uuid(7);
+    const IDS: TopicIds = TopicIds { source: Uuid(3), target: TARGET };
 
     fn orders() -> TopicPartition {
         TopicPartition::new("orders", PartitionIndex(2))
@@ -182,7 +244,7 @@ mod tests {
             self.log.extend(offsets);
             let (source_end, target_end) = (copied.last().unwrap() + 1, self.log.len() as i64);
             let sync = OffsetSync::after(self.last, source_end, target_end, copied.len() as i64);
-            self.records.push(sync.record(&"syncs".into(), &orders(), copied[0], TARGET));
+            self.records.push(sync.record(&"syncs".into(), &orders(), copied[0], IDS));
             self.last = Some(sync);
             self.log.push(None);
         }
@@ -266,6 +328,22 @@ mod tests {
             let (skipped, repeated) = copy.errors(&syncs, offset);
             assert!(skipped == 0 && repeated as i64 <= (15_000 - offset) / 4, "{offset}: {skipped}, {repeated}");
         }
+    }
+
+    #[test]
+    fn the_last_interval_follows_a_reset_and_a_new_source_topic() {
+        let bounds = |copy: &Copy, offset, ids| {
+            let interval = copy.syncs().last_interval(&orders(), offset, ids);
+            (interval.source_start, interval.target_start..interval.target_end)
+        };
+
+        let mut copy = dense(3, 2);
+        assert_eq!(bounds(&copy, 3, IDS), (2, 2..5));
+        assert_eq!(bounds(&copy, 3, TopicIds { source: Uuid(4), ..IDS }), (0, 8..8));
+
+        copy.commit(&[Some(2), Some(3)]);
+        assert_eq!([1, 3, 5].map(|offset| bounds(&copy, offset, IDS)), [(0, 0..2), (2, 8..11), (4, 11..11)]);
+        assert_eq!([2, 3].map(|offset| copy.syncs().last_rewind(&orders(), offset, TARGET)), [None, Some(8)]);
     }
 
     #[test]
