@@ -35,7 +35,7 @@ use crate::survey::{self, Survey};
 const POLL_WAIT: Duration = Duration::from_secs(1);
 /// The most slices whose views the offset holds.
 const SLICES_MAX: usize = 64;
-/// The subject of the warning about WAL that is given up without a search.
+/// The subject of the warning about WAL that is kept because it cannot be searched.
 const BUSY_SESSION: &str = "busy session";
 
 /// The running task.
@@ -344,18 +344,21 @@ impl Capture {
         if survey.has_lost_counts(&self.shared, self.offset.statistics_epoch.as_deref()) {
             return survey.search_writes(&self.shared).await;
         }
+
+        let warnings = &self.shared.context.warnings;
         if !self.clearance.is_overdue(Instant::now()) {
+            warnings.clear(WarningKind::Other, BUSY_SESSION);
             return Ok(None);
         }
 
-        // The counts are only late, which is no reason to stop or to let the WAL fill the server's disk.
-        let warnings = &self.shared.context.warnings;
-        let outcome = survey.search_writes(&self.shared).await;
-        match &outcome {
-            Ok(_) => warnings.clear(WarningKind::Other, BUSY_SESSION),
-            Err(error) => warnings.raise(WarningKind::Other, BUSY_SESSION, error),
+        match survey.search_writes(&self.shared).await {
+            Ok(missed) => Ok(Some(missed.unwrap_or_default())),
+            Err(error) => {
+                // The counts are only late, so the stream goes on. The slot keeps the WAL in case a crash loses them.
+                warnings.raise(WarningKind::Other, BUSY_SESSION, error);
+                Ok(None)
+            }
         }
-        Ok(Some(outcome.ok().flatten().unwrap_or_default()))
     }
 
     async fn maybe_survey(&mut self, now: Instant) {
