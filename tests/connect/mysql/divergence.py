@@ -114,6 +114,28 @@ def labels_are_read_with_select_or_their_values_name_the_grant(it: Capture) -> N
     it.expect_equal("moods")
 
 
+def stored_labels_that_cannot_be_read_are_not_trusted(it: Capture) -> None:
+    """0.1.6 has stored described labels as the binlog's DDL stores exact ones."""
+    user = "trusting@'127.0.0.1'"
+    it.sql(f"CREATE USER {user} IDENTIFIED BY 'secret'", f"GRANT SELECT ON * TO {user}",
+           f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}")
+    it.start({"database.user": "trusting"})
+    it.catch_up()
+    it.sql(MOODS.replace(", '😢'", ""), "INSERT INTO moods VALUES (1, 'why?', 'b')")
+    it.expect_equal("moods")
+
+    with it.stopped():
+        it.sql("INSERT INTO moods VALUES (2, 'fine', 'b')")
+    if isinstance(it.server, MySql8):
+        it.wait("the repair", lambda: it.repairs("moods"))
+
+    it.sql("INSERT INTO moods VALUES (3, 'why?', 'b')")
+    if isinstance(it.server, MySql8):
+        it.expect_status("FAILED", "moods.", "CREATE TEMPORARY TABLES")
+        it.sql(f"GRANT CREATE TEMPORARY TABLES ON * TO {user}")
+    it.expect_equal("moods")
+
+
 def an_excluded_column_stays_hidden_when_renamed(it):
     it.start({"column.exclude.list": ".*items.secret"})
     it.catch_up()
@@ -217,7 +239,8 @@ def copies_lose_the_rows_of_a_table_that_is_emptied(it: Capture) -> None:
 
 
 LABEL_CHECKS = [labels_with_emojis_and_question_marks_are_exact, a_question_mark_in_a_large_set_is_read,
-                labels_are_read_with_select_or_their_values_name_the_grant]
+                labels_are_read_with_select_or_their_values_name_the_grant,
+                stored_labels_that_cannot_be_read_are_not_trusted]
 CHECKS = [*LABEL_CHECKS,
           ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,
           ddl_restarts_a_running_snapshot,

@@ -8,7 +8,7 @@
 
 use highwater_connect_api::{ErrorKind, Result};
 
-use crate::connection::{Connection, Row, quote, quote_table};
+use crate::connection::{Connection, DENIED, Row, quote, quote_table};
 use crate::schema::{Base, Column, TableDefinition, TableName};
 use crate::shared::Shared;
 
@@ -33,21 +33,25 @@ pub async fn verify(shared: &mut Shared) -> Result<()> {
 
     for (name, known) in doubtful {
         let mut table = known.clone();
-        let mut has_sent_wrong_label = false;
+        let mut is_repair_due = false;
         for column in table.columns.iter_mut().filter(|column| has_doubtful(column)) {
-            let Some(labels) = read(&name, column, shared).await? else { continue };
-
-            // Earlier versions have sent the `?`.
-            has_sent_wrong_label |= labels != column.ty.labels && !column.has_unverified_labels;
-            column.ty.labels = labels;
-            column.has_unverified_labels = false;
+            // A stored history can have a described label without that mark, whose `?` was then sent.
+            let was_trusted = !column.has_unverified_labels;
+            if let Some(labels) = read(&name, column, shared).await? {
+                is_repair_due |= was_trusted && labels != column.ty.labels;
+                column.ty.labels = labels;
+                column.has_unverified_labels = false;
+            } else if shared.connection.has_failed_with(DENIED) {
+                is_repair_due |= was_trusted;
+                column.has_unverified_labels = true;
+            }
         }
 
         if table != known {
             shared.history.set_table(&name, table);
         }
-        if has_sent_wrong_label && shared.settings.captures(&name) {
-            shared.repair(&name, "has a label that earlier records have with a ?");
+        if is_repair_due && shared.settings.captures(&name) {
+            shared.repair(&name, "has a label that earlier records may have with a ?");
         }
     }
     Ok(())
