@@ -22,6 +22,7 @@
 use std::sync::Arc;
 
 use highwater_formats::model::Value;
+use serde::{Deserialize, Serialize};
 
 use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, SourcePartition};
 
@@ -48,7 +49,7 @@ pub struct Step {
 }
 
 /// Where the rows of a repair come from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// The fields of an envelope's `source` that name the table.
     pub source: Object,
@@ -56,19 +57,30 @@ pub struct Provenance {
     pub doubt: Option<String>,
 }
 
-/// A notice, as a mirror reads it in one cluster and has it published in another.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The value of a record in [`TOPIC`] whose key is the repaired topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
-    /// The repaired topic.
-    pub topic: Arc<str>,
-    /// The id of that topic.
+    /// Differs from that of the topic's other notices.
+    pub id: i64,
+    /// The id of the repaired topic.
     pub topic_id: String,
     /// Where the repair's records begin in each partition. Further partitions begin at 0.
     pub begins: Vec<i64>,
-    /// Where they end.
+    /// Where they end, for readers that ask the brokers nothing.
+    #[serde(default)]
     pub ends: Vec<i64>,
     /// Where they come from.
+    #[serde(flatten)]
     pub provenance: Provenance,
+}
+
+/// A whole record of [`TOPIC`], as a mirror reads it in one cluster and has it published in another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NoticeRecord {
+    /// The repaired topic.
+    pub topic: Arc<str>,
+    /// The worker gives it a new id.
+    pub notice: Notice,
     /// When the repair has ended, in milliseconds since the epoch.
     pub timestamp: i64,
 }

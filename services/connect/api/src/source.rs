@@ -23,7 +23,7 @@ pub trait Source {
     }
 
     /// The notices of another cluster's repairs that are committed with the last batch, which must have an offset.
-    fn take_notices(&mut self) -> Vec<repair::Notice> {
+    fn take_notices(&mut self) -> Vec<repair::NoticeRecord> {
         Vec::new()
     }
 

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::{Target, admin};
-use highwater_connect_api::repair::{self, Notice, Provenance};
+use highwater_connect_api::repair::{self, Notice, NoticeRecord};
 use highwater_connect_api::{Context, Result, TopicPartition};
 use highwater_wire::records::Record;
 use highwater_wire::{ErrorCode, Uuid};
-use serde_json::{Value, from_value};
 
 use crate::cluster::{Cluster, Side, check};
 use crate::reader::Reader;
@@ -19,8 +18,7 @@ pub(crate) struct Notices {
     reader: Reader,
     topic_id: Uuid,
     position: i64,
-    /// By topic, each with its id.
-    pub newest: BTreeMap<String, (i64, Notice)>,
+    pub newest: BTreeMap<String, NoticeRecord>,
 }
 
 impl Notices {
@@ -44,8 +42,8 @@ impl Notices {
         }
         self.reader.open(&TopicPartition::new(repair::TOPIC, PartitionIndex(0)), self.position..i64::MAX);
         while let Some(record) = self.reader.next().await? {
-            if let Some((id, notice)) = parse(&record) {
-                self.newest.insert(notice.topic.to_string(), (id, notice));
+            if let Some(record) = parse(&record) {
+                self.newest.insert(record.topic.to_string(), record);
             }
         }
         self.position = self.reader.position();
@@ -53,19 +51,9 @@ impl Notices {
     }
 }
 
-/// `None` for other records, such as the receipts of sinks.
-fn parse(record: &Record) -> Option<(i64, Notice)> {
-    let value: Value = serde_json::from_slice(record.value.as_ref()?).ok()?;
-    let notice = Notice {
-        topic: str::from_utf8(record.key.as_ref()?).ok()?.into(),
-        topic_id: value["topic_id"].as_str()?.to_owned(),
-        begins: from_value(value["begins"].clone()).ok()?,
-        ends: from_value(value["ends"].clone()).ok()?,
-        provenance: Provenance {
-            source: value["source"].as_object()?.clone(),
-            doubt: value["doubt"].as_str().map(str::to_owned),
-        },
-        timestamp: record.timestamp,
-    };
-    Some((value["id"].as_i64()?, notice))
+/// `None` for other records, such as the receipts of sinks, and for a stored notice without ends.
+fn parse(record: &Record) -> Option<NoticeRecord> {
+    let topic = str::from_utf8(record.key.as_ref()?).ok()?.into();
+    let notice: Notice = serde_json::from_slice(record.value.as_ref()?).ok()?;
+    (!notice.ends.is_empty()).then_some(NoticeRecord { topic, notice, timestamp: record.timestamp })
 }

@@ -107,7 +107,7 @@ pub(crate) fn session(context: &Context, side: Side) -> Result<Session> {
 }
 
 /// Whether a record and its copy must agree in this header. Those about a truncation's notice hold for one cluster.
-pub(crate) fn is_copied_header(key: &str) -> bool {
+pub(crate) fn is_compared_header(key: &str) -> bool {
     key != repair::ANNOUNCED_HEADER && key != repair::DOUBT_HEADER
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn is_copied_header(key: &str) -> bool {
 pub(crate) fn fingerprint(record: &Record) -> u64 {
     let mut hasher = DefaultHasher::new();
     (record.timestamp, &record.key, &record.value).hash(&mut hasher);
-    for header in record.headers.iter().filter(|(key, _)| is_copied_header(key)) {
+    for header in record.headers.iter().filter(|(key, _)| is_compared_header(key)) {
         header.hash(&mut hasher);
     }
     hasher.finish()

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
-use highwater_connect_api::repair::{self, Notice};
+use highwater_connect_api::repair::{self, Notice, NoticeRecord};
 use highwater_connect_api::{
     AclOperation, Context, Error, ErrorKind, Need, Object, Pending, Permit, Result, SourceOffset, SourceOffsets,
     SourcePartition, TopicPartition, WarningKind, Warnings,
@@ -63,8 +63,8 @@ struct Translator {
     bounds: Bounds,
     /// The offset of each topic's last notice that is relayed or dropped.
     settled: SourceOffsets,
-    /// By topic, each with its id.
-    waiting: BTreeMap<String, (i64, Notice)>,
+    /// By topic.
+    waiting: BTreeMap<String, NoticeRecord>,
     failure: Option<Error>,
     outcomes: Vec<Outcome>,
 }
@@ -73,12 +73,12 @@ struct Translator {
 pub(crate) struct Outcome {
     pub offset: SourceOffset,
     /// `None` if it is dropped.
-    pub notice: Option<Notice>,
+    pub notice: Option<NoticeRecord>,
 }
 
 enum Verdict {
     Wait,
-    Relay(Notice),
+    Relay(NoticeRecord),
     Drop,
 }
 
@@ -180,10 +180,10 @@ impl Translator {
 
         for (topic, ids) in topics.iter() {
             let next = self.waiting.remove(topic).or_else(|| self.notices.newest.get(topic).cloned());
-            let Some((id, notice)) = next else { continue };
-            if let Err(error) = self.handle(id, &notice, *ids).await {
+            let Some(record) = next else { continue };
+            if let Err(error) = self.handle(&record, *ids).await {
                 report_delay(&self.source.warnings, &subject(topic), &error);
-                self.waiting.insert(topic.clone(), (id, notice));
+                self.waiting.insert(topic.clone(), record);
             }
         }
         self
@@ -194,29 +194,29 @@ impl Translator {
         self.syncs.catch_up().await
     }
 
-    async fn handle(&mut self, id: i64, notice: &Notice, ids: TopicIds) -> Result<()> {
+    async fn handle(&mut self, record: &NoticeRecord, ids: TopicIds) -> Result<()> {
         // The notice is for an earlier topic of this name, or for a later one that the task has yet to find.
-        if notice.topic_id != ids.source.to_string() {
+        if record.notice.topic_id != ids.source.to_string() {
             return Ok(());
         }
 
-        let topic = &*notice.topic;
+        let topic = &*record.topic;
         let partition = SourcePartition::new([("cluster", &*self.naming.source), (PARTITION_FIELD, topic)]);
         let mut offset = Object::from_iter([
-            ("id".to_owned(), json!(id.to_string())),
+            ("id".to_owned(), json!(record.notice.id.to_string())),
             ("target_topic_id".to_owned(), json!(ids.target.to_string())),
         ]);
-        let rewinds = self.sum_rewinds(notice, ids);
+        let rewinds = self.sum_rewinds(record, ids);
         if self.settled.get(&partition).is_some_and(|settled| covers(settled, &offset, rewinds)) {
             return Ok(());
         }
         offset.insert(REWINDS_FIELD.to_owned(), json!(rewinds));
 
-        let verdict = self.translate(notice, ids).await?;
+        let verdict = self.translate(record, ids).await?;
         self.source.warnings.clear(WarningKind::Other, &subject(topic));
         let notice = match verdict {
             Verdict::Wait => {
-                self.waiting.insert(topic.to_owned(), (id, notice.clone()));
+                self.waiting.insert(topic.to_owned(), record.clone());
                 return Ok(());
             }
             Verdict::Relay(translated) => Some(translated),
@@ -228,18 +228,18 @@ impl Translator {
     }
 
     /// Grows whenever a task copies records from before the repair again, which bring its extra rows back.
-    fn sum_rewinds(&self, notice: &Notice, ids: TopicIds) -> i64 {
-        let rewinds = repaired_offsets(notice)
+    fn sum_rewinds(&self, record: &NoticeRecord, ids: TopicIds) -> i64 {
+        let rewinds = repaired_offsets(record)
             .into_iter()
             .filter_map(|(source, offsets)| self.syncs.syncs.last_rewind(&source, offsets.start, ids.target));
         rewinds.fold(0, i64::saturating_add)
     }
 
-    async fn translate(&mut self, notice: &Notice, ids: TopicIds) -> Result<Verdict> {
-        let remote = self.naming.remote(&notice.topic);
+    async fn translate(&mut self, record: &NoticeRecord, ids: TopicIds) -> Result<Verdict> {
+        let remote = self.naming.remote(&record.topic);
         self.permit.require(Need::topic(AclOperation::Read, &remote)).await?;
 
-        let repaired = repaired_offsets(notice);
+        let repaired = repaired_offsets(record);
         let mut ends = Vec::new();
         for (source, offsets) in &repaired {
             let interval = self.syncs.syncs.last_interval(source, offsets.end, ids);
@@ -261,7 +261,7 @@ impl Translator {
         }
 
         // The search cannot tell expired records from compacted ones.
-        let log_starts = self.source.log_starts_of(&notice.topic, repaired.keys()).await?;
+        let log_starts = self.source.log_starts_of(&record.topic, repaired.keys()).await?;
         for (source, offsets) in &repaired {
             let Some(log_start) = log_starts.get(source) else { return Ok(Verdict::Wait) };
             is_complete &= *log_start <= offsets.start;
@@ -271,21 +271,21 @@ impl Translator {
         if !is_complete {
             // Without earlier records, the copy has no extra rows.
             if begins.iter().any(|begin| *begin > 0) {
-                report_loss(warnings, &notice.topic);
+                report_loss(warnings, &record.topic);
             }
             return Ok(Verdict::Drop);
         }
-        warnings.resolve(WarningKind::LostInput, &subject(&notice.topic));
-        let topic_id = ids.target.to_string();
-        Ok(Verdict::Relay(Notice { topic: remote.into(), topic_id, begins, ends, ..notice.clone() }))
+        warnings.resolve(WarningKind::LostInput, &subject(&record.topic));
+        let notice = Notice { topic_id: ids.target.to_string(), begins, ends, ..record.notice.clone() };
+        Ok(Verdict::Relay(NoticeRecord { topic: remote.into(), notice, timestamp: record.timestamp }))
     }
 }
 
 /// A partition that was added during the repair begins at 0.
-fn repaired_offsets(notice: &Notice) -> BTreeMap<TopicPartition, Range<i64>> {
-    let partitions = (0..).map(|index| TopicPartition::new(&*notice.topic, PartitionIndex(index)));
-    let begins = notice.begins.iter().chain(std::iter::repeat(&0));
-    partitions.zip(begins.zip(&notice.ends).map(|(begin, end)| *begin..*end)).collect()
+fn repaired_offsets(record: &NoticeRecord) -> BTreeMap<TopicPartition, Range<i64>> {
+    let partitions = (0..).map(|index| TopicPartition::new(&*record.topic, PartitionIndex(index)));
+    let begins = record.notice.begins.iter().chain(std::iter::repeat(&0));
+    partitions.zip(begins.zip(&record.notice.ends).map(|(begin, end)| *begin..*end)).collect()
 }
 
 /// Whether a stored offset has these fields, and has seen all rewinds. Compaction of the syncs can hide some later.

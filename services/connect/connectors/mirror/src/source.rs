@@ -19,7 +19,7 @@ use std::time::Duration;
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{ConsumeError, Event, Isolation, Operation, OutOfRange, OutgoingRecord, Position};
-use highwater_connect_api::repair::{self, Notice};
+use highwater_connect_api::repair::{self, NoticeRecord};
 use highwater_connect_api::{
     AclOperation, Committed, Context, Error, Header, Lag, Need, Pending, Record, Result, Source, SourceBatch,
     SourceOffsets, SourcePartition, TopicPartition, WarningKind, Warnings,
@@ -54,7 +54,7 @@ pub(crate) struct SourceTask {
     syncs_topic: Option<Arc<str>>,
     relay: Option<Relay>,
     /// The relayed notices whose offsets are in the last batch.
-    notices: Vec<Notice>,
+    notices: Vec<NoticeRecord>,
     /// The position in each partition when the task started.
     stored: BTreeMap<TopicPartition, StoredPosition>,
     partitions: BTreeMap<TopicPartition, Copied>,
@@ -470,7 +470,7 @@ impl Source for SourceTask {
         Box::pin(self.next_batch())
     }
 
-    fn take_notices(&mut self) -> Vec<Notice> {
+    fn take_notices(&mut self) -> Vec<NoticeRecord> {
         std::mem::take(&mut self.notices)
     }
 

@@ -1,31 +1,17 @@
-//! The notices of [repairs](highwater_connect_api::repair), and how a source task writes them.
+//! The topic of the notices of [repairs](highwater_connect_api::repair), and the offsets that go into one.
 
 use std::sync::Arc;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::OutgoingRecord;
 use highwater_client_machine::admin::offsets::LATEST;
-use highwater_connect_api::repair::{self, Provenance};
-use highwater_connect_api::{Object, Result};
+use highwater_connect_api::{Object, Result, repair};
 use highwater_wire::Isolation;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::admin::Admin;
 use crate::{Settings, StorageTopic};
-
-/// The value of a record in [`repair::TOPIC`].
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Notice {
-    pub id: i64,
-    #[serde(flatten)]
-    pub begin: Begin,
-    /// The offset after the repair's last record in each partition, for readers that ask the brokers nothing.
-    #[serde(default)]
-    pub ends: Vec<i64>,
-    pub source: Object,
-    pub doubt: Option<String>,
-}
 
 /// Where a repair has begun in its topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -53,20 +39,6 @@ impl Begin {
     /// The source offset, which has to be flat.
     pub fn print(&self) -> Object {
         Object::from_iter([("begin".to_owned(), json!(self).to_string().into())])
-    }
-}
-
-impl Notice {
-    /// `end` is the topic's end now. All records of a newer topic are the repair's.
-    pub fn new(id: i64, mut begin: Begin, end: Begin, Provenance { source, doubt }: Provenance) -> Self {
-        if begin.topic_id != end.topic_id {
-            begin = Begin { topic_id: end.topic_id, begins: Vec::new() };
-        }
-        Self { id, begin, ends: end.begins, source, doubt }
-    }
-
-    pub fn record(&self, topic: &str) -> OutgoingRecord {
-        record(topic.to_owned(), Some(json!(self).to_string()))
     }
 }
 

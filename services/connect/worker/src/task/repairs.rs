@@ -11,14 +11,13 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition};
-use highwater_connect_api::repair::{self, DocumentStore, Progress, Provenance, Repair};
+use highwater_connect_api::repair::{self, DocumentStore, Notice, Progress, Repair};
 use highwater_connect_api::{Error, ErrorKind, Result, Sink, SinkOffsets};
 use highwater_wire::{ErrorCode, Isolation, records};
 
-use super::Run;
-use super::notice::{self, Notice};
 use super::prune::{Prune, Pruner};
 use super::rewritten::{Cursor, Rereader, open_session};
+use super::{Run, notice};
 use crate::admin::Admin;
 use crate::pipeline::Pipeline;
 use crate::recipe::Role;
@@ -261,7 +260,7 @@ impl<'a> Repairs<'a> {
             return Ok(false);
         }
 
-        let mut begins = (0..).map(|index| TopicPartition::new(topic, PartitionIndex(index))).zip(&notice.begin.begins);
+        let mut begins = (0..).map(|index| TopicPartition::new(topic, PartitionIndex(index))).zip(&notice.begins);
         let is_replayed = begins.any(|(partition, begin)| self.assigned.get(&partition).is_some_and(|own| own < begin));
         if is_replayed {
             self.write_receipt(topic, None).await?;
@@ -288,8 +287,8 @@ impl<'a> Repairs<'a> {
         pipeline: &mut Pipeline,
         sink: &mut dyn Sink,
     ) -> Result<Option<Job>> {
-        let Notice { id, begin, source, doubt, .. } = notice;
-        let layout = self.admin.layout(&topic).await?.filter(|layout| begin.topic_id == Some(layout.id.to_string()));
+        let Notice { id, topic_id, begins, mut provenance, .. } = notice;
+        let layout = self.admin.layout(&topic).await?.filter(|layout| topic_id == layout.id.to_string());
         let Some(layout) = layout else { return Ok(None) };
 
         let route = pipeline.route(topic.as_str().into())?;
@@ -302,9 +301,9 @@ impl<'a> Repairs<'a> {
         ends.retain(|partition, end| starts.get(partition) != Some(end));
 
         let filter = pipeline.has_filter().then(|| "a filter of the sink may drop rows".to_owned());
-        let provenance = Provenance { source, doubt: doubt.or(filter) };
+        provenance.doubt = provenance.doubt.or(filter);
         let repair = Repair { id, topic, routed_topic: route.topic, provenance, ends };
-        Ok(Some(Job { repair, cursor: Cursor::new(begin.begins), prune: Prune::default() }))
+        Ok(Some(Job { repair, cursor: Cursor::new(begins), prune: Prune::default() }))
     }
 }
 

@@ -10,7 +10,7 @@ use highwater_wire::records::Record;
 
 use super::Comparison;
 use crate::cluster::Side;
-use crate::reader::{fingerprint, is_copied_header};
+use crate::reader::{fingerprint, is_compared_header};
 
 /// The records between two reports of progress.
 const PROGRESS_RECORDS: u64 = 256;
@@ -153,6 +153,6 @@ impl Scan<'_, '_> {
 fn is_copy(original: &Record, copy: &Record) -> bool {
     let has_same_time = original.timestamp < 0 || original.timestamp == copy.timestamp;
     let [original_headers, copy_headers] =
-        [original, copy].map(|record| record.headers.iter().filter(|(key, _)| is_copied_header(key)));
+        [original, copy].map(|record| record.headers.iter().filter(|(key, _)| is_compared_header(key)));
     has_same_time && original.key == copy.key && original.value == copy.value && original_headers.eq(copy_headers)
 }

@@ -1,5 +1,8 @@
 //! Starts a task: checks its tables, and opens the stream at its offset or recovers from an interruption.
 
+use highwater_connect_api::{Error, Result, WarningKind};
+use highwater_connect_net::warn_while_stalled;
+
 use super::Shared;
 use crate::catalog;
 use crate::connection::Connection;
@@ -14,8 +17,6 @@ use crate::snapshot::Progress;
 use crate::stream::Stream;
 use crate::survey::{self, Problems, Survey};
 use crate::timeline::Timeline;
-use highwater_connect_api::{Error, Result, WarningKind};
-use highwater_connect_net::warn_while_stalled;
 
 impl Shared {
     /// Reports the listed tables that are missing. A snapshot without any table and without a stream is an error, and

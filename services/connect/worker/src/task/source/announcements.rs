@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use highwater_base::time::WallMs;
 use highwater_client_machine::OutgoingRecord;
-use highwater_connect_api::repair::{self, Provenance, Step};
+use highwater_connect_api::repair::{self, Notice, NoticeRecord, Provenance, Step};
 use highwater_connect_api::{Error, Record, Result, tolerates_errors};
+use serde_json::json;
 
 use super::Writer;
 use crate::task::Run;
-use crate::task::notice::{self, Begin, Notice};
+use crate::task::notice::{self, Begin};
 
 impl Writer<'_> {
     /// A truncation must not empty a copy of a topic that has other tables' rows too. Its notice then decides.
@@ -48,36 +49,30 @@ impl Writer<'_> {
 
     async fn announce_repair(&mut self, topic: &Arc<str>, begin: Begin, provenance: Provenance) -> Result<()> {
         // A topic that does not exist has no copies.
-        let end = Begin::find(self.admin()?, topic).await?;
-        if end.topic_id.is_none() {
+        let Begin { topic_id: Some(topic_id), begins: ends } = Begin::find(self.admin()?, topic).await? else {
             return Ok(());
-        }
+        };
 
-        self.publish(topic, [begin, end], provenance, None).await
+        // All records of a newer topic are the repair's.
+        let begins = if begin.topic_id.as_ref() == Some(&topic_id) { begin.begins } else { Vec::new() };
+        self.publish(topic, Notice { id: 0, topic_id, begins, ends, provenance }, None).await
     }
 
     /// Publishes a mirror's notice. It keeps its timestamp, as the copied records do.
-    pub(super) async fn relay_notice(&mut self, notice: repair::Notice) -> Result<()> {
-        let repair::Notice { topic, topic_id, begins, ends, provenance, timestamp } = notice;
-        let bounds = [begins, ends].map(|begins| Begin { topic_id: Some(topic_id.clone()), begins });
-        self.publish(&topic, bounds, provenance, Some(WallMs(timestamp))).await
+    pub(super) async fn relay_notice(&mut self, record: NoticeRecord) -> Result<()> {
+        self.publish(&record.topic, record.notice, Some(WallMs(record.timestamp))).await
     }
 
-    async fn publish(
-        &mut self,
-        topic: &Arc<str>,
-        [begin, end]: [Begin; 2],
-        mut provenance: Provenance,
-        timestamp: Option<WallMs>,
-    ) -> Result<()> {
+    /// Gives a notice its id and the worker's own doubt, and writes it.
+    async fn publish(&mut self, topic: &Arc<str>, mut notice: Notice, timestamp: Option<WallMs>) -> Result<()> {
         self.authorize(topic).await?;
         let Run { host, recipe, .. } = self.run;
         notice::ensure_topic(self.admin()?, &recipe.settings).await?;
 
-        provenance.doubt = provenance.doubt.or(self.doubt_about(topic).await?);
-        let notice = Notice::new((host.random() >> 11).cast_signed(), begin, end, provenance);
-        let record = OutgoingRecord { timestamp, ..notice.record(topic) };
-        self.acknowledgement(self.producer.produce(vec![record])).await.map(drop)
+        notice.provenance.doubt = notice.provenance.doubt.or(self.doubt_about(topic).await?);
+        notice.id = (host.random() >> 11).cast_signed();
+        let record = notice::record(topic.to_string(), Some(json!(notice).to_string()));
+        self.acknowledgement(self.producer.produce(vec![OutgoingRecord { timestamp, ..record }])).await.map(drop)
     }
 
     /// Why a topic may have wanted rows that a repair does not write again.
