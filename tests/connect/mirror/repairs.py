@@ -122,15 +122,15 @@ def a_repair_in_a_new_source_topic_begins_after_the_old_records(it: Pipeline) ->
     admin = AdminClient({"bootstrap.servers": it.source.bootstrap})
     admin.delete_topics([TOPIC])[TOPIC].result()
     it.wait("the deletion", lambda: TOPIC not in admin.list_topics().topics)
-    admin.create_topics([NewTopic(TOPIC, PARTITIONS, 1)])[TOPIC].result()
+    admin.create_topics([NewTopic(TOPIC, PARTITIONS - 1, 1)])[TOPIC].result()
 
-    # Most partitions of the new topic stay empty, and get no offset sync.
+    # The new topic has fewer partitions. Some stay empty, and get no offset sync.
     earlier = len(notices(it.source, TOPIC))
     it.database.sql("INSERT INTO wares VALUES (1); TRUNCATE wares; INSERT INTO wares VALUES (2)")
     it.wait("the repair", lambda: len(notices(it.source, TOPIC)) > earlier)
     it.resume_mirror()
-    it.expect_exact_begins()
     it.expect_equal()
+    it.expect_exact_begins()
 
 
 def a_notice_is_relayed_once_and_after_all_its_records(it: Pipeline) -> None:

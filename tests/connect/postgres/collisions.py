@@ -2,8 +2,11 @@
 import json
 
 from capture import WORKER
+from confluent_kafka.admin import AdminClient
 from harness import wait_for
 from servers import Worker, consume
+
+REPAIRS = "__connect-repairs"
 
 
 def colliding_names_stop_the_task(it):
@@ -39,14 +42,20 @@ def expect_doubtful_truncation(it, other):
                                                     "publication.name": "other"})
     wait_for("the other's topic", lambda: other.call("GET", "/connectors/other/topics")["other"]["topics"])
     it.expect("a_b", [("r", 1), ("r", 2)])
-    other.call("PUT", "/connectors/other/stop")
-    other.wait_for_tasks("other", count=0)
-    other.call("PUT", "/connectors/other/topics/reset")
 
-    it.sql('TRUNCATE "a b"')
-    wait_for("the truncation", lambda: len(it.events("a_b")) == 3)
-    doubt = "another connector writes to the topic"
-    assert json.loads(consume(it.bootstrap, "__connect-repairs")[-1].value())["doubt"] == doubt
+    def claims():
+        return [claim for claim in consume(it.bootstrap, REPAIRS) if b'"connector":"other"' in claim.key()]
+    assert claims()
+    admin = AdminClient({"bootstrap.servers": it.bootstrap})
+    admin.delete_topics([REPAIRS])[REPAIRS].result()
+    wait_for("the claim in a new topic", lambda: REPAIRS in admin.list_topics().topics and claims())
+    other.call("DELETE", "/connectors/other")
+
+    # The second notice is prepared while the first one's transaction is open.
+    it.sql('TRUNCATE "a b"; TRUNCATE "a b"')
+    wait_for("the truncations", lambda: len(it.events("a_b")) == 4)
+    notices = [json.loads(found.value()) for found in consume(it.bootstrap, REPAIRS) if b" " not in found.key()]
+    assert notices[-1]["doubt"].startswith("the connector other of group "), notices
     assert ("__highwater.doubt", b"true") in consume(it.bootstrap, "db.public.a_b")[-1].headers()
 
 

@@ -176,6 +176,11 @@ pub fn is_announced(record: &Record) -> bool {
     record.headers.iter().any(|header| header.key == ANNOUNCED_HEADER)
 }
 
+/// Whether a record has the [`DOUBT_HEADER`].
+pub fn is_doubted(record: &Record) -> bool {
+    record.headers.iter().any(|header| header.key == DOUBT_HEADER)
+}
+
 /// The [`DOUBT_HEADER`].
 pub fn doubt_header() -> Header {
     Header { key: DOUBT_HEADER.to_owned(), data: Data::schemaless(Value::String("true".to_owned())) }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 
 use highwater_connect_api::{Access, Error, Plugins, Properties, Result, Warnings};
 use highwater_security::Principal;
+use highwater_wire::Isolation;
 use tokio::sync::{Mutex, Notify};
 
 use crate::job::{Job, Owned};
@@ -155,5 +156,5 @@ pub(crate) fn open(host: &Rc<dyn Host>, settings: &Settings, purpose: &str) -> R
     let defaults = [("allow.auto.create.topics", "false")];
     let mut keys = Session::default_keys(&format!("connect-{purpose}-{}", settings.worker_id), &defaults);
     keys.extend(settings.client.clone());
-    Session::open(host, &keys, &Properties::new(), &Access::OPERATOR)
+    Session::open(host, &keys, &Properties::new(), &Access::OPERATOR, Isolation::ReadCommitted)
 }

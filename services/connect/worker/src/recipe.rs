@@ -11,6 +11,7 @@ use highwater_connect_api::{
     Access, AclOperation, Config, Connector, Context, Delivery, Direction, Error, Need, Pattern, Permit, Plugins,
     Problem, Properties, Warnings, replace_secrets, with_prefix,
 };
+use highwater_wire::Isolation;
 
 use crate::alternatives::missing_connector;
 use crate::keys::COMMON_KEYS;
@@ -251,13 +252,24 @@ impl Recipe {
 
     /// A client of the worker's cluster. The `fixed` keys apply whatever the worker and the connector set.
     pub fn session(&self, host: &std::rc::Rc<dyn Host>, role: Role, fixed: &[(&str, &str)]) -> Result<Session, Error> {
+        self.isolated_session(host, role, fixed, Isolation::ReadCommitted)
+    }
+
+    /// The same with a choice of what its consumer sees, which no key can change.
+    pub fn isolated_session(
+        &self,
+        host: &std::rc::Rc<dyn Host>,
+        role: Role,
+        fixed: &[(&str, &str)],
+        isolation: Isolation,
+    ) -> Result<Session, Error> {
         let id = format!("connector-{}-{}-{}", role.name(), self.name(), self.context.task);
         let mut keys = Session::default_keys(&id, &[]);
         keys.extend(layered(&[&self.settings.client, self.worker_keys(role)]));
 
         let mut overrides = self.overrides(role);
         overrides.extend(fixed.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
-        Session::open(host, &keys, &overrides, self.access())
+        Session::open(host, &keys, &overrides, self.access(), isolation)
     }
 
     /// What a sink does without a valid offset.

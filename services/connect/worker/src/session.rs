@@ -52,9 +52,15 @@ impl Session {
         keys.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
     }
 
-    pub fn open(host: &Rc<dyn Host>, keys: &Properties, overrides: &Properties, access: &Access) -> Result<Self> {
+    pub fn open(
+        host: &Rc<dyn Host>,
+        keys: &Properties,
+        overrides: &Properties,
+        access: &Access,
+        isolation: Isolation,
+    ) -> Result<Self> {
         let (config, transport) = host.client(keys, overrides, access)?;
-        let config = with_guarantees(config, host.random());
+        let config = with_guarantees(config, isolation, host.random());
         let shared = SharedSession::spawn(host.clone(), Client::new(&config), transport);
         Ok(Self { shared, producer_config: Rc::new(config.producer) })
     }
@@ -162,10 +168,10 @@ impl Drop for Producer {
 }
 
 /// Sets what the worker's guarantees depend on, whatever the keys say.
-fn with_guarantees(mut config: ClientConfig, seed: u64) -> ClientConfig {
+fn with_guarantees(mut config: ClientConfig, isolation: Isolation, seed: u64) -> ClientConfig {
     config.seed = seed;
     config.metadata_age_max = config.metadata_age_max.min(METADATA_AGE_MAX);
-    config.consumer.isolation = Isolation::ReadCommitted;
+    config.consumer.isolation = isolation;
     config.producer.acks = Acks::All;
     config.producer.idempotent = true;
     config.producer.transactional = None;

@@ -40,11 +40,7 @@ pub(crate) enum Request {
     /// A source task has fenced its predecessors, and needs its offsets.
     Offsets(oneshot::Sender<Result<ConnectorOffsets>>),
     /// A source task asks whether another connector writes to a topic.
-    HasOtherWriter {
-        topic: Arc<str>,
-        claimants: BTreeSet<String>,
-        reply: oneshot::Sender<bool>,
-    },
+    HasOtherWriter(Arc<str>, oneshot::Sender<bool>),
     Started,
     Log(Level, String),
 }

@@ -33,6 +33,8 @@ use crate::sync_reader::SyncReader;
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 /// The same after a denial, which the source's brokers log.
 const DENIED_INTERVAL: Duration = Duration::from_secs(60);
+/// The most partitions that offset syncs can add to a notice.
+const PARTITIONS_MAX: i32 = 100_000;
 /// The field of the source partition that has the last notice of a topic.
 const PARTITION_FIELD: &str = "repairs_of";
 /// The field of its offset that has the result of [`Translator::sum_rewinds`].
@@ -276,6 +278,15 @@ impl Translator {
             return Ok(Verdict::Drop);
         }
         warnings.resolve(WarningKind::LostInput, &subject(&record.topic));
+
+        // An earlier source topic may have had more partitions, whose records all precede the repair.
+        for index in (0..self.syncs.syncs.partition_count(&record.topic).min(PARTITIONS_MAX)).skip(ends.len()) {
+            let source = TopicPartition::new(&*record.topic, PartitionIndex(index));
+            let begin = self.syncs.syncs.last_interval(&source, 0, ids).target_start;
+            begins.push(begin);
+            ends.push(begin);
+        }
+
         let notice = Notice { topic_id: ids.target.to_string(), begins, ends, ..record.notice.clone() };
         Ok(Verdict::Relay(NoticeRecord { topic: remote.into(), notice, timestamp: record.timestamp }))
     }

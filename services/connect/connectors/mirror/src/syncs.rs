@@ -212,6 +212,12 @@ impl Syncs {
         rewinds.iter().find(|rewind| rewind.source_end < offset).map(|rewind| rewind.target_end)
     }
 
+    /// The number after a topic's highest partition that has a sync.
+    pub fn partition_count(&self, topic: &str) -> i32 {
+        let [first, last] = [0, i32::MAX].map(|index| TopicPartition::new(topic, PartitionIndex(index)));
+        self.0.range(first..=last).next_back().map_or(0, |(partition, _)| partition.index.0.saturating_add(1))
+    }
+
     fn history(&self, source: &TopicPartition, target: Uuid) -> Option<&History> {
         self.0.get(source).filter(|history| history.target == target)
     }

@@ -1,7 +1,5 @@
 //! The main thread's side of one run of a task: it starts the task's thread and answers its requests.
 
-use std::collections::BTreeSet;
-
 use highwater_connect_api::{Direction, Error, Properties, Result};
 use tokio::sync::{mpsc, watch};
 
@@ -35,9 +33,7 @@ pub(super) async fn run(
         while let Some(request) = received.recv().await {
             match request {
                 Request::Offsets(reply) => _ = reply.send(starting_offsets(node, job, &is_current).await),
-                Request::HasOtherWriter { topic, claimants, reply } => {
-                    _ = reply.send(has_other_writer(node, job, &topic, &claimants));
-                }
+                Request::HasOtherWriter(topic, reply) => _ = reply.send(has_other_writer(node, job, &topic)),
                 Request::Started => note_started(node, job, State::Running),
                 Request::Log(level, line) => {
                     node.log(level, Some(&job.connector), format_args!("{job}: {}", secrets.redact(&line)))
@@ -59,12 +55,12 @@ fn is_source(node: &Node, config: &Properties) -> bool {
     connector.is_some_and(|connector| connector.direction() == Direction::Source)
 }
 
-/// Whether another source connector of the group has used a topic, or is among its `claimants`.
-fn has_other_writer(node: &Node, job: &Job, topic: &str, claimants: &BTreeSet<String>) -> bool {
+/// Whether another source connector of the group has used a topic.
+fn has_other_writer(node: &Node, job: &Job, topic: &str) -> bool {
     let stores = &node.read().stores;
-    let users = stores.statuses.topics.iter().filter(|(_, topics)| topics.contains(topic)).map(|(name, _)| name);
-    let others = users.chain(claimants).filter(|name| **name != job.connector);
-    others.filter_map(|name| stores.configs.connector(name)).any(|stored| is_source(node, &stored.config))
+    let users =
+        stores.statuses.topics.iter().filter(|(name, topics)| **name != job.connector && topics.contains(topic));
+    users.filter_map(|(name, _)| stores.configs.connector(name)).any(|stored| is_source(node, &stored.config))
 }
 
 /// The offsets of a source task whose producer has fenced its predecessors.

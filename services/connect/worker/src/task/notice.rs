@@ -6,7 +6,7 @@ use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::OutgoingRecord;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_connect_api::{Object, Result, repair};
-use highwater_wire::Isolation;
+use highwater_wire::{Isolation, Uuid};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -54,13 +54,13 @@ pub(super) fn record(key: String, value: Option<String>) -> OutgoingRecord {
     }
 }
 
-/// Creates the topic of notices unless it exists, with as many replicas as the topic of offsets.
-pub(super) async fn ensure_topic(admin: &Admin, settings: &Settings) -> Result<()> {
+/// Creates the topic of notices unless it exists, with as many replicas as the topic of offsets. Returns its id.
+pub(super) async fn ensure_topic(admin: &Admin, settings: &Settings) -> Result<Uuid> {
     let topic = StorageTopic {
         name: repair::TOPIC.to_owned(),
         partitions: 1,
         replication_factor: settings.offset_topic.replication_factor,
         configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
     };
-    admin.ensure_topic(&topic).await.map(drop).map_err(|error| error.about("cannot announce a repair"))
+    admin.ensure_topic(&topic).await.map(|layout| layout.id).map_err(|error| error.about("cannot announce a repair"))
 }

@@ -8,7 +8,7 @@ use highwater_base::ids::Offset;
 use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_connect_api::repair::Rewritten;
 use highwater_connect_api::{Error, ErrorKind, Origin, Pending, Record, Result, SinkOffsets};
-use highwater_wire::records;
+use highwater_wire::{Isolation, records};
 
 use super::Run;
 use crate::pipeline::Pipeline;
@@ -51,8 +51,8 @@ impl Cursor {
 
     /// Reads from the start, and past open transactions, of which one may be the task's own.
     pub fn uncommitted(run: &Run) -> Result<Self> {
-        let fixed = [&CONSUMER_KEYS[..], &[("isolation.level", "read_uncommitted")]].concat();
-        let session = run.recipe.session(&run.host, Role::Consumer, &fixed)?;
+        let session =
+            run.recipe.isolated_session(&run.host, Role::Consumer, &CONSUMER_KEYS, Isolation::ReadUncommitted)?;
         Ok(Self { session: Some(session), ..Self::new(Vec::new()) })
     }
 

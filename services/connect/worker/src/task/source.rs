@@ -232,6 +232,7 @@ impl Writer<'_> {
 
     async fn write(&mut self, mut batch: SourceBatch, steps: Vec<Step>) -> Result<()> {
         self.run.note(|progress| progress.set_lag(batch.lag));
+        self.maybe_renew_claims().await?;
         self.open.is_partial = batch.is_partial;
         if batch.records.is_empty() && batch.offsets.is_empty() && steps.is_empty() {
             return Ok(());

@@ -286,6 +286,11 @@ impl Writer {
             return Ok(true);
         };
 
+        // The table may have another writer's rows, so the repair that follows decides.
+        if change.action == Action::Truncate && repair::is_doubted(record) && settings.follows_repairs() {
+            return Ok(true);
+        }
+
         // Other partitions may be ahead or behind, and the repair that follows deletes exactly the earlier rows.
         if change.action == Action::Truncate
             && change.hints.replacement.is_none()

@@ -20,7 +20,7 @@ impl Writer<'_> {
             let topic = self.pipeline.route(Arc::clone(&truncation.topic))?.topic;
             if ends.any(|end| end.doubt.is_some())
                 || self.pipeline.has_router()
-                || self.has_other_writer(&topic).await?
+                || self.find_other_writer(&topic).await?.is_some()
             {
                 truncation.headers.push(repair::doubt_header());
             }
@@ -77,8 +77,11 @@ impl Writer<'_> {
 
     /// Why a topic may have wanted rows that a repair does not write again.
     async fn doubt_about(&mut self, topic: &Arc<str>) -> Result<Option<String>> {
+        if let Some(doubt) = self.find_other_writer(topic).await? {
+            return Ok(Some(doubt));
+        }
+
         let doubts = [
-            (self.has_other_writer(topic).await?, "another connector writes to the topic"),
             (self.pipeline.has_router(), "a router of the source may send other tables to the topic"),
             (self.pipeline.has_filter(), "a filter of the source may drop rows"),
             (tolerates_errors(&self.run.recipe.common), "errors.tolerance lets the source skip rows"),

@@ -5,7 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use highwater_base::time::Instant;
 use highwater_client_machine::OutgoingRecord;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_connect_api::{Error, ErrorKind, Result, WarningKind, repair};
@@ -23,12 +25,16 @@ use crate::task::{REPORTED_TOPICS_MAX, Request, notice};
 const SEPARATOR: &str = " written by ";
 /// The subject of the warning about claims that are rejected.
 const SUBJECT: &str = "claims";
+/// How often a task checks that the topic with its claims has not been deleted.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The claims that a task has written and read.
 #[derive(Default)]
 pub(super) struct Claims {
     claimed: BTreeSet<Arc<str>>,
     unsent: Vec<Arc<str>>,
+    /// The id of the topic that has the claims, and when that was last seen.
+    stored_in: Option<(Uuid, Instant)>,
     log: Option<Log>,
 }
 
@@ -79,6 +85,21 @@ impl Log {
 }
 
 impl Writer<'_> {
+    /// Writes all claims again if their topic was deleted.
+    pub(super) async fn maybe_renew_claims(&mut self) -> Result<()> {
+        let now = self.run.host.now().mono;
+        let Some((id, _)) = self.claims.stored_in.take_if(|(_, seen)| now.since(*seen) >= CHECK_INTERVAL) else {
+            return Ok(());
+        };
+
+        match self.admin()?.layout(repair::TOPIC).await {
+            Ok(Some(layout)) if layout.id == id => self.claims.stored_in = Some((id, now)),
+            Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
+            Ok(_) | Err(_) => self.claims.unsent = self.claims.claimed.iter().cloned().collect(),
+        }
+        self.maybe_send_claims().await
+    }
+
     pub(super) async fn maybe_send_claims(&mut self) -> Result<()> {
         if self.claims.unsent.is_empty() {
             return Ok(());
@@ -101,23 +122,23 @@ impl Writer<'_> {
         let claim = |topic| notice::record(format!("{topic}{SEPARATOR}{claimant}"), Some("true".to_owned()));
         let claims = std::mem::take(&mut self.claims.unsent).into_iter().map(claim).collect();
 
-        notice::ensure_topic(self.admin()?, &run.recipe.settings).await?;
+        let topic_id = notice::ensure_topic(self.admin()?, &run.recipe.settings).await?;
+        self.claims.stored_in.get_or_insert((topic_id, run.host.now().mono));
         let producer = run.recipe.session(&run.host, Role::Producer, &[])?.producer(None);
         producer.produce(claims).await.map(drop).map_err(|error| error.about(repair::TOPIC))
     }
 
-    /// Whether another group has claimed a topic, or another source of this group has claimed or used it.
-    pub(super) async fn has_other_writer(&mut self, topic: &Arc<str>) -> Result<bool> {
+    /// Says that another connector has claimed a topic, or that another source of this group has used it.
+    pub(super) async fn find_other_writer(&mut self, topic: &Arc<str>) -> Result<Option<String>> {
         let claimants = self.read_claimants(topic).await.map_err(|error| error.about("cannot announce a repair"))?;
         let own = self.claimant();
-        if claimants.iter().any(|claimant| claimant.group != own.group) {
-            return Ok(true);
+        if let Some(Claimant { connector, group }) = claimants.iter().find(|claimant| **claimant != own) {
+            return Ok(Some(format!("the connector {connector} of group {group} has written to the topic too")));
         }
 
         let (reply, answer) = oneshot::channel();
-        let claimants = claimants.into_iter().map(|claimant| claimant.connector).collect();
-        self.run.request(Request::HasOtherWriter { topic: Arc::clone(topic), claimants, reply }).await;
-        answer.await.map_err(Error::failed)
+        self.run.request(Request::HasOtherWriter(Arc::clone(topic), reply)).await;
+        Ok(answer.await.map_err(Error::failed)?.then(|| "another connector writes to the topic".to_owned()))
     }
 
     async fn read_claimants(&mut self, topic: &str) -> Result<BTreeSet<Claimant>> {
