@@ -318,6 +318,20 @@ def a_repair_takes_updates_that_lack_a_required_large_value(it: Setting) -> None
         it.expect("SELECT count(*), sum(length(body)) FROM books", [(30, 90_000)])
 
 
+def a_replacement_spares_the_rows_of_another_connector(it: Setting) -> None:
+    with Postgres() as first, Postgres() as second:
+        for number, source in enumerate([first, second]):
+            source.sql(f"CREATE TABLE tolls (id int PRIMARY KEY); INSERT INTO tolls VALUES ({number})")
+            it.worker.put(f"tolls-{number}", source.capture("road"))
+        it.sink("tolls", REPLICA | {"topics": "road.public.tolls", "table.name.format": "tolls",
+                                    "exclusive.tables": "tolls"})
+        it.expect("SELECT id FROM tolls ORDER BY id", [(0,), (1,)])
+
+        command(it, "snapshot", "tolls-0", "public.tolls", "--replace")
+        it.expect_failure("tolls", "the connector tolls-1 of group")
+        it.expect("SELECT id FROM tolls ORDER BY id", [(0,), (1,)])
+
+
 def a_truncation_does_not_silently_empty_a_shared_table(it: Setting) -> None:
     """A replacement removed the rows of an application and of another sink."""
     with Postgres() as source:
@@ -424,6 +438,7 @@ CHECKS = [
     a_copy_stops_while_it_may_not_read_the_repairs,
     a_truncation_that_a_transform_drops_stops_a_copy,
     a_repair_takes_updates_that_lack_a_required_large_value,
+    a_replacement_spares_the_rows_of_another_connector,
     a_truncation_does_not_silently_empty_a_shared_table,
     a_repair_names_the_table_that_its_user_may_not_create,
     a_value_that_its_column_cannot_hold_is_an_error_of_its_record,
