@@ -1,5 +1,7 @@
 """A run whose source is PostgreSQL. The application connects through the pooler."""
 
+import subprocess
+
 import psycopg
 from harness import wait_for
 from maintenance import TABLES, PostgresMaintenance
@@ -15,6 +17,7 @@ class PostgresRun(Run):
     def __init__(self, server, seed: int, pooler: PgBouncer, worker: Worker) -> None:
         super().__init__(server, seed, "public", RELATIONS, pooler, worker)
         postgres = server.primary
+        self.has_replaced = False
         self.scenario = Scenario(seed)
         self.maintenance = PostgresMaintenance(seed, self.scenario.is_via_root)
         tables = ["t", "p" if self.scenario.is_via_root else r"p\d?", *TABLES]
@@ -43,11 +46,23 @@ class PostgresRun(Run):
 
     def follow_advice(self) -> None:
         """The connector leaves a publication's name to whoever has dropped it."""
+        self.maybe_replace()
         for task in self.worker.status(self.name).get("tasks", []):
             _, _, statement = task.get("trace", "").partition("run: ")
             if statement.startswith("CREATE PUBLICATION") and not self.has_needed_operator:
                 self.has_needed_operator = True
                 self.execute(statement)
+
+    def maybe_replace(self) -> None:
+        """A row whose deletion was lost can prevent a new key in the replica, before the repair has removed it."""
+        tasks = self.worker.status(self.sink).get("tasks", [])
+        for warning in (warning for task in tasks for warning in task.get("warnings", [])):
+            if "could not create unique index" in warning["message"] and not self.has_replaced:
+                assert self.was_interrupted and "SOURCE TABLE --replace" in warning["message"], warning
+                self.has_needed_operator = self.has_replaced = True
+                table = warning["subject"].removeprefix(f"{self.name}.").rpartition("-")[0]
+                command = [self.worker.program, "snapshot", self.name, table, "--replace", "--url", self.worker.url]
+                subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
     def start(self) -> None:
         self.execute("; ".join([DEFINITIONS, *self.scenario.setup, self.maintenance.setup()]))

@@ -318,6 +318,32 @@ def a_repair_takes_updates_that_lack_a_required_large_value(it: Setting) -> None
         it.expect("SELECT count(*), sum(length(body)) FROM books", [(30, 90_000)])
 
 
+def the_advice_helps_a_copy_whose_stale_row_prevents_a_new_key(it: Setting) -> None:
+    """It named snapshot.mode=when_needed, which takes no snapshot after a repair."""
+    with Postgres() as source:
+        source.sql("CREATE TABLE seats (id int PRIMARY KEY, code int NOT NULL)")
+        source.sql("INSERT INTO seats VALUES (1, 1), (2, 2)")
+        it.worker.put("seats-in", source.capture("hall"))
+        copies = {"seats_waiting": REPLICA, "seats_failing": UPSERT | {"delete.enabled": True}}
+        for name, keys in copies.items():
+            it.sink(name, keys | {"topics": "hall.public.seats", "table.name.format": name})
+            it.expect(f"SELECT count(*) FROM {name}", [(2,)])
+            it.sql(f"INSERT INTO {name} (id, code) VALUES (9, 1)")
+
+        source.sql("ALTER TABLE seats DROP CONSTRAINT seats_pkey, ADD PRIMARY KEY (code)")
+        source.sql("INSERT INTO seats VALUES (3, 3)")
+        expect_warning(it, "seats_waiting", "snapshot SOURCE TABLE --replace")
+        it.expect_failure("seats_failing", "DELETE FROM", "snapshot SOURCE TABLE --repair")
+
+        rows = source.sql("SELECT id, code FROM seats ORDER BY id")
+        it.sql("DELETE FROM seats_failing")
+        command(it, "snapshot", "seats-in", "public.seats", "--repair")
+        it.worker.request("POST", "/connectors/seats_failing/tasks/0/restart")
+        it.expect("SELECT id, code FROM seats_failing ORDER BY id", rows)
+        command(it, "snapshot", "seats-in", "public.seats", "--replace")
+        it.expect("SELECT id, code FROM seats_waiting ORDER BY id", rows)
+
+
 def a_replacement_spares_the_rows_of_another_connector(it: Setting) -> None:
     with Postgres() as first, Postgres() as second:
         for number, source in enumerate([first, second]):
@@ -439,6 +465,7 @@ CHECKS = [
     a_truncation_that_a_transform_drops_stops_a_copy,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_replacement_spares_the_rows_of_another_connector,
+    the_advice_helps_a_copy_whose_stale_row_prevents_a_new_key,
     a_truncation_does_not_silently_empty_a_shared_table,
     a_repair_names_the_table_that_its_user_may_not_create,
     a_value_that_its_column_cannot_hold_is_an_error_of_its_record,

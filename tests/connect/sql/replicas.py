@@ -28,7 +28,7 @@ def a_replica_follows_a_key_that_a_default_has_filled(it: Setting) -> None:
         assert it.sql("SELECT count(*) FROM cards") == [(3,)]
 
         advice = f"DELETE FROM {it.quote('by_hand')}"
-        it.expect_failure("by_hand", advice, "snapshot.mode=when_needed")
+        it.expect_failure("by_hand", advice, "snapshot SOURCE TABLE --repair")
         it.sql(advice)
         it.worker.put("cards-in", capture | {"snapshot.mode": "when_needed"})
         it.worker.request("POST", "/connectors/by_hand/tasks/0/restart")

@@ -335,8 +335,8 @@ pub fn denial(dialect: Dialect, name: &TableName, definition: &str) -> String {
 
 fn refill_remedy(table: &Table) -> String {
     format!(
-        "Correct the table's rows, or run DELETE FROM {} and refill it with a new snapshot \
-         (snapshot.mode=when_needed in the source). Then restart this task.",
+        "Correct the table's rows, or run DELETE FROM {} and refill it with \
+         `highwater connect snapshot SOURCE TABLE --repair`. Then restart this task.",
         table.name
     )
 }

@@ -151,8 +151,8 @@ impl SinkTask {
 
     fn await_truncation(&mut self, partition: TopicPartition, table: TableName, error: &Error) {
         let message = format!(
-            "{partition} waits for a truncation, which a source with snapshot.mode=when_needed and \
-             skipped.operations=none sends. Without one: {error}"
+            "{partition} waits for a truncation, which `highwater connect snapshot SOURCE TABLE --replace` \
+             sends. Without one: {error}"
         );
         self.writer.warnings.raise(WarningKind::StalledInput, &partition.to_string(), message);
         self.outdated.insert(partition, table);
