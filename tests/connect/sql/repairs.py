@@ -11,7 +11,7 @@ from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient
 from harness import Broker, wait_for
 from replicas import REPLICA
-from servers import Postgres, Worker
+from servers import Postgres, Worker, consume
 from setting import SCHEMALESS, Setting, struct
 from sink import UPSERT
 from surroundings import warnings
@@ -270,6 +270,14 @@ def a_copy_stops_while_it_may_not_read_the_repairs(usual: Setting) -> None:
         it.expect_failure("gliders", "cannot be read from __connect-repairs")
         it.sink("gliders", keys | {"repair.delete.enabled": False})
         it.expect("SELECT id FROM gliders", [(1,)])
+
+        # The source's claim was denied too. It is sent again after a minute.
+        expect_warning(it, "gliders-in", "other groups of workers")
+        broker.run("acl", "create", "--principal", "ANONYMOUS", "--operation", "All", "--topic", "__connect-repairs")
+        wait_for("the end of the warning", lambda: "other groups of workers" not in str(worker.status("gliders-in")),
+                 seconds=90, interval=1)
+        [claim] = consume(broker.bootstrap, "__connect-repairs")
+        assert claim.key().startswith(b"air.public.gliders written by ")
 
 
 def a_truncation_that_a_transform_drops_stops_a_copy(it: Setting) -> None:

@@ -237,6 +237,15 @@ impl Translator {
         rewinds.fold(0, i64::saturating_add)
     }
 
+    /// The bounds in partitions that the notice lacks. Their records of an earlier source topic precede the repair.
+    fn surplus_bounds(&self, record: &NoticeRecord, ids: TopicIds) -> Vec<i64> {
+        let syncs = &self.syncs.syncs;
+        let count = syncs.partition_count(&record.topic).min(PARTITIONS_MAX);
+        let partitions = (0..count).map(|index| TopicPartition::new(&*record.topic, PartitionIndex(index)));
+        let surplus = partitions.skip(record.notice.ends.len());
+        surplus.map(|source| syncs.last_interval(&source, 0, ids).target_start).collect()
+    }
+
     async fn translate(&mut self, record: &NoticeRecord, ids: TopicIds) -> Result<Verdict> {
         let remote = self.naming.remote(&record.topic);
         self.permit.require(Need::topic(AclOperation::Read, &remote)).await?;
@@ -279,14 +288,9 @@ impl Translator {
         }
         warnings.resolve(WarningKind::LostInput, &subject(&record.topic));
 
-        // An earlier source topic may have had more partitions, whose records all precede the repair.
-        for index in (0..self.syncs.syncs.partition_count(&record.topic).min(PARTITIONS_MAX)).skip(ends.len()) {
-            let source = TopicPartition::new(&*record.topic, PartitionIndex(index));
-            let begin = self.syncs.syncs.last_interval(&source, 0, ids).target_start;
-            begins.push(begin);
-            ends.push(begin);
-        }
-
+        let surplus = self.surplus_bounds(record, ids);
+        begins.extend(&surplus);
+        ends.extend(&surplus);
         let notice = Notice { topic_id: ids.target.to_string(), begins, ends, ..record.notice.clone() };
         Ok(Verdict::Relay(NoticeRecord { topic: remote.into(), notice, timestamp: record.timestamp }))
     }

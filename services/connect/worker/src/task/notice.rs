@@ -1,6 +1,7 @@
 //! The topic of the notices of [repairs](highwater_connect_api::repair), and the offsets that go into one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::OutgoingRecord;
@@ -12,6 +13,9 @@ use serde_json::json;
 
 use crate::admin::Admin;
 use crate::{Settings, StorageTopic};
+
+/// How long a task leaves the topic alone after a denial, which the brokers audit.
+pub(super) const DENIED_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Where a repair has begun in its topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -15,9 +15,10 @@ use highwater_connect_api::repair::{self, DocumentStore, Notice, Progress, Repai
 use highwater_connect_api::{Error, ErrorKind, Result, Sink, SinkOffsets};
 use highwater_wire::{ErrorCode, Isolation, records};
 
+use super::Run;
+use super::notice::{self, DENIED_INTERVAL};
 use super::prune::{Prune, Pruner};
 use super::rewritten::{Cursor, Rereader, open_session};
-use super::{Run, notice};
 use crate::admin::Admin;
 use crate::pipeline::Pipeline;
 use crate::recipe::Role;
@@ -26,8 +27,6 @@ use crate::waiting::timeout;
 
 /// How often a task looks for the topic of notices while that does not exist, and how long it waits for the response.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(2);
-/// The same after a denial, which the brokers audit.
-const DENIED_INTERVAL: Duration = Duration::from_secs(60);
 /// After this long, no further repair is taken up before the task has written records again.
 const TURN_MAX: Duration = Duration::from_secs(1);
 

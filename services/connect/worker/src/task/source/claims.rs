@@ -18,8 +18,9 @@ use tokio::sync::oneshot;
 
 use super::Writer;
 use crate::recipe::Role;
+use crate::task::notice::{self, DENIED_INTERVAL};
 use crate::task::rewritten::Cursor;
-use crate::task::{REPORTED_TOPICS_MAX, Request, notice};
+use crate::task::{REPORTED_TOPICS_MAX, Request};
 
 /// Follows the topic in a claim's key. No topic has a space in its name, so this is no key of a notice.
 const SEPARATOR: &str = " written by ";
@@ -33,9 +34,16 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Claims {
     claimed: BTreeSet<Arc<str>>,
     unsent: Vec<Arc<str>>,
-    /// The id of the topic that has the claims, and when that was last seen.
-    stored_in: Option<(Uuid, Instant)>,
+    /// `None` before the first claims are sent, and while all are sent again.
+    check: Option<Check>,
     log: Option<Log>,
+}
+
+/// The next look at whether a task's claims are still stored.
+struct Check {
+    /// The incarnation of [`repair::TOPIC`] that has all of them; `None` after a rejection.
+    topic_id: Option<Uuid>,
+    due: Instant,
 }
 
 /// What has been read of one incarnation of [`repair::TOPIC`].
@@ -85,15 +93,15 @@ impl Log {
 }
 
 impl Writer<'_> {
-    /// Writes all claims again if their topic was deleted.
+    /// Writes all claims again if their topic was deleted, or if some were rejected.
     pub(super) async fn maybe_renew_claims(&mut self) -> Result<()> {
         let now = self.run.host.now().mono;
-        let Some((id, _)) = self.claims.stored_in.take_if(|(_, seen)| now.since(*seen) >= CHECK_INTERVAL) else {
-            return Ok(());
-        };
+        let Some(Check { topic_id, .. }) = self.claims.check.take_if(|check| now >= check.due) else { return Ok(()) };
 
         match self.admin()?.layout(repair::TOPIC).await {
-            Ok(Some(layout)) if layout.id == id => self.claims.stored_in = Some((id, now)),
+            Ok(Some(layout)) if topic_id == Some(layout.id) => {
+                self.claims.check = Some(Check { topic_id, due: now + CHECK_INTERVAL });
+            }
             Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
             Ok(_) | Err(_) => self.claims.unsent = self.claims.claimed.iter().cloned().collect(),
         }
@@ -105,27 +113,38 @@ impl Writer<'_> {
             return Ok(());
         }
 
-        // A worker that is denied the topic can capture until its first repair.
-        match self.send_claims().await {
-            Err(error) if error.kind != ErrorKind::Unavailable => {
-                let message = format_args!("other groups of workers cannot learn of this connector's topics: {error}");
-                self.run.recipe.context.warnings.raise(WarningKind::Other, SUBJECT, message);
-                Ok(())
+        let outcome = self.send_claims().await;
+        let now = self.run.host.now().mono;
+        let warnings = &self.run.recipe.context.warnings;
+        match outcome {
+            // These were only some of the claims, so they prove nothing about the others.
+            Ok(_) if self.claims.check.is_some() => {}
+            Ok(topic_id) => {
+                warnings.clear(WarningKind::Other, SUBJECT);
+                self.claims.check = Some(Check { topic_id: Some(topic_id), due: now + CHECK_INTERVAL });
             }
-            outcome => outcome,
+            Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
+            // A worker that is denied the topic can capture until its first repair.
+            Err(error) => {
+                let message = format_args!("other groups of workers cannot learn of this connector's topics: {error}");
+                warnings.raise(WarningKind::Other, SUBJECT, message);
+                self.claims.check = Some(Check { topic_id: None, due: now + DENIED_INTERVAL });
+            }
         }
+        Ok(())
     }
 
-    async fn send_claims(&mut self) -> Result<()> {
+    /// Returns the id of the topic that has them.
+    async fn send_claims(&mut self) -> Result<Uuid> {
         let run = self.run;
         let claimant = json!(self.claimant());
         let claim = |topic| notice::record(format!("{topic}{SEPARATOR}{claimant}"), Some("true".to_owned()));
         let claims = std::mem::take(&mut self.claims.unsent).into_iter().map(claim).collect();
 
         let topic_id = notice::ensure_topic(self.admin()?, &run.recipe.settings).await?;
-        self.claims.stored_in.get_or_insert((topic_id, run.host.now().mono));
         let producer = run.recipe.session(&run.host, Role::Producer, &[])?.producer(None);
-        producer.produce(claims).await.map(drop).map_err(|error| error.about(repair::TOPIC))
+        producer.produce(claims).await.map_err(|error| error.about(repair::TOPIC))?;
+        Ok(topic_id)
     }
 
     /// Says that another connector has claimed a topic, or that another source of this group has used it.
