@@ -176,6 +176,31 @@ def a_new_slot_knows_the_migrations_that_were_lost(it: Capture) -> None:
     assert columns.get("ids") == {"id": 1, "m": 3, "n": 4}, columns
 
 
+def an_existing_slot_sends_no_change_under_the_columns_of_a_lost_migration(it: Capture) -> None:
+    """A task was killed after it had created the slot, so nothing says which columns a table had at its position."""
+    it.sql(f"{TABLE}; ALTER TABLE t ADD m text; CREATE TABLE events (id int PRIMARY KEY)")
+    it.start(QUICK)
+    it.expect_copy("t")
+    it.stop()
+    it.sql("SELECT pg_drop_replication_slot('debezium')")
+    it.sql("ALTER TABLE t DROP m, ADD m int")
+    it.sql("SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
+    it.sql("INSERT INTO t VALUES (3, 0, 7); INSERT INTO events VALUES (1); DELETE FROM events")
+    it.sql("ALTER TABLE t DROP n")
+
+    it.resume()
+    it.expect_copy("t")
+    it.sql("INSERT INTO t VALUES (4, 8)")
+    it.expect_copy("t")
+    it.expect("events", [("c", 1), ("d", 1)])
+
+    for message in consume(it.bootstrap, "db.public.t"):
+        event = json.loads(message.value())
+        ids = json.loads(dict(message.headers())["__highwater.columns"])["ids"]
+        assert ids["m"] == (3 if event["after"]["id"] < 3 and "n" in event["after"] else 4), (event, ids)
+    assert any(event["op"] == "c" and event["after"]["id"] == 4 for event in it.events("t"))
+
+
 @on_postgres18
 def a_slot_that_was_idle_for_too_long_is_repaired(it: Capture) -> None:
     def is_invalidated() -> list[tuple]:
@@ -255,6 +280,7 @@ CHECKS = [a_switchover_is_followed_without_a_snapshot, a_failover_to_a_lagging_s
           a_failover_without_the_slot_is_repaired, a_server_that_is_set_back_is_repaired,
           a_crash_that_sets_the_slot_back_needs_no_repair, a_lost_slot_is_repaired,
           a_new_slot_knows_the_migrations_that_were_lost,
+          an_existing_slot_sends_no_change_under_the_columns_of_a_lost_migration,
           a_slot_that_was_idle_for_too_long_is_repaired, a_connector_that_reads_no_rows_stops_at_a_lost_slot,
           another_system_needs_consent, a_dropped_publication_is_repaired,
           a_dropped_publication_is_repaired_where_the_server_only_warns]

@@ -52,4 +52,41 @@ def setting_an_identity_does_not_block_the_application(it: Capture) -> None:
     it.expect("items", [("r", 2)])
 
 
-CHECKS = [no_timeout_of_the_server_restarts_the_task, setting_an_identity_does_not_block_the_application]
+@on_postgres18
+def a_starting_task_does_not_deadlock_with_a_migration(it: Capture) -> None:
+    """Its reads of the catalog held the lock of one table while they waited for another, which the migration had."""
+    for table in "pq":
+        it.sql(f"CREATE TABLE {table} (id int PRIMARY KEY, n int DEFAULT 0) PARTITION BY RANGE (id); "
+               f"CREATE TABLE {table}0 PARTITION OF {table} DEFAULT; INSERT INTO {table} VALUES (1)")
+    it.start({"publish.via.partition.root": True})
+    it.expect_copy("p")
+
+    for first in ["p", "ONLY p", "q", "q0"]:
+        it.stop()
+        with psycopg.connect(it.database.uri) as migration:
+            migration.execute(f"LOCK {first}")
+            it.resume()
+            # After this time the server has checked the connector for a deadlock, and would abort the migration.
+            time.sleep(3)
+            migration.execute("ALTER TABLE p ALTER n SET DEFAULT 1; ALTER TABLE q ALTER n SET DEFAULT 1")
+            migration.execute("UPDATE p SET n = n + 1")
+        it.expect_copy("p")
+        assert it.worker.status("db")["tasks"][0]["failures"] == 0, it.worker.status("db")
+
+
+def the_snapshot_gives_way_to_a_migration(it: Capture) -> None:
+    """A slice waited for the lock of an index while it held those of all tables."""
+    it.sql("CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (LIKE a INCLUDING ALL); "
+           "INSERT INTO a VALUES (1); INSERT INTO b VALUES (1)")
+    with psycopg.connect(it.database.uri) as migration:
+        migration.execute("REINDEX TABLE b")
+        it.start({"snapshot.mode": "initial_only"})
+        it.worker.wait_for_tasks("db")
+        time.sleep(3)
+        migration.execute("ALTER TABLE a ADD n int")
+    it.expect("b", [("r", 1)])
+    it.expect("a", [("r", 1)])
+
+
+CHECKS = [no_timeout_of_the_server_restarts_the_task, setting_an_identity_does_not_block_the_application,
+          a_starting_task_does_not_deadlock_with_a_migration, the_snapshot_gives_way_to_a_migration]

@@ -12,7 +12,7 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::connection::{Connection, Row};
-use crate::pgoutput::Attribute;
+use crate::pgoutput::{Attribute, Lsn};
 use crate::settings::{Settings, SnapshotMode};
 use crate::snapshot::Sorting;
 use crate::types::SqlType;
@@ -111,10 +111,24 @@ pub fn has_identity(settings: &Settings) -> String {
         )
     };
     format!(
-        "CASE c.relkind WHEN 'p' THEN NOT EXISTS (SELECT FROM pg_partition_tree(c.oid) JOIN pg_class l \
+        "CASE c.relkind WHEN 'p' THEN NOT EXISTS (SELECT FROM {} JOIN pg_class l \
            ON l.oid = relid WHERE isleaf AND NOT {}) ELSE {} END",
+        partition_tree("c.oid"),
         of("l"),
         of("c")
+    )
+}
+
+/// A `FROM` item with the `relid` and `isleaf` of `pg_partition_tree({root})`. That function keeps each partition locked
+/// until the transaction ends, so a migration could deadlock with a query that then waits for another table.
+pub fn partition_tree(root: &str) -> String {
+    format!(
+        "LATERAL (WITH RECURSIVE tree (relid, isleaf) AS ( \
+           SELECT top.oid, top.relkind <> 'p' FROM pg_class top \
+             WHERE top.oid = {root} AND (top.relkind = 'p' OR top.relispartition) \
+           UNION ALL SELECT inhrelid, (SELECT relkind <> 'p' FROM pg_class WHERE oid = inhrelid) \
+             FROM tree JOIN pg_inherits link ON inhparent = relid \
+             WHERE to_jsonb(link) -> 'inhdetachpending' IS DISTINCT FROM 'true') TABLE tree) tree"
     )
 }
 
@@ -126,6 +140,11 @@ pub fn literals(texts: &[String]) -> String {
 /// An array of OIDs.
 pub fn oids(oids: impl Iterator<Item = u32>) -> String {
     format!("'{{{}}}'::oid[]", oids.map(|oid| oid.to_string()).collect::<Vec<_>>().join(","))
+}
+
+/// The position at which the server writes its next record.
+pub async fn end_of_wal(connection: &mut Connection) -> Result<Lsn> {
+    connection.query_one("SELECT pg_current_wal_insert_lsn()").await?.parse(0)
 }
 
 /// The tables that the filters allow, by OID.
@@ -170,7 +189,8 @@ pub async fn larger_than(
     let oids = tables.into_iter().map(|table| table.oid.to_string()).collect::<Vec<_>>().join(",");
     let sql = format!(
         "SELECT t FROM unnest('{{{oids}}}'::oid[]) t WHERE {bytes} < \
-           coalesce((SELECT sum(pg_relation_size(relid)) FROM pg_partition_tree(t)), pg_relation_size(t)) ORDER BY 1"
+           coalesce((SELECT sum(pg_relation_size(relid)) FROM {}), pg_relation_size(t)) ORDER BY 1",
+        partition_tree("t")
     );
     connection.query_patiently(&sql).await?.iter().map(|row| row.parse(0)).collect()
 }
@@ -207,8 +227,9 @@ pub async fn unlogged(connection: &mut Connection, settings: &Settings) -> Resul
 pub async fn is_rewritten(connection: &mut Connection, tables: impl IntoIterator<Item = &Listed>) -> Result<bool> {
     let oids = tables.into_iter().map(|table| table.oid.to_string()).collect::<Vec<_>>().join(",");
     let sql = format!(
-        "SELECT FROM unnest('{{{oids}}}'::oid[]) t LEFT JOIN pg_partition_tree(t) ON true \
-         JOIN pg_class c ON c.oid = coalesce(relid::oid, t) WHERE relfilenode <> pg_relation_filenode(c.oid)"
+        "SELECT FROM unnest('{{{oids}}}'::oid[]) t LEFT JOIN {} ON true \
+         JOIN pg_class c ON c.oid = coalesce(relid, t) WHERE relfilenode <> pg_relation_filenode(c.oid)",
+        partition_tree("t")
     );
     Ok(!connection.query(&sql).await?.is_empty())
 }
@@ -220,7 +241,8 @@ pub async fn writers(connection: &mut Connection, table: u32) -> Result<Vec<u32>
          SELECT x.transactionid FROM l x JOIN l t USING (virtualtransaction) \
          WHERE x.locktype = 'transactionid' AND t.mode IN ('RowExclusiveLock', 'AccessExclusiveLock') \
            AND t.database = (SELECT oid FROM pg_database WHERE datname = current_database()) \
-           AND t.relation IN (SELECT {table}::oid UNION SELECT relid FROM pg_partition_tree({table}))"
+           AND t.relation IN (SELECT {table}::oid UNION SELECT relid FROM {})",
+        partition_tree(&table.to_string())
     );
     connection.query(&sql).await?.iter().map(|row| row.parse(0)).collect()
 }

@@ -66,6 +66,9 @@ impl<'w> Writer<'w> {
         };
 
         let Some(table) = find(tables, oid)? else { return Ok(()) };
+        if self.transaction.as_ref().is_some_and(|open| self.shared.history.is_interrupted(oid, open.begin.commit)) {
+            return Ok(());
+        }
         for row in old.iter().chain(&new) {
             table.check_width(row)?;
         }

@@ -318,6 +318,19 @@ impl History {
         self.entry(oid).and_then(|entry| entry.looked_up_at).is_some_and(|lookup| lsn < lookup)
     }
 
+    /// Extends a table's interruption up to `lsn`. Its repair replaces the changes before that.
+    pub fn interrupt(&mut self, oid: u32, lsn: Lsn) {
+        if let Some(entry) = self.entries.get_mut(&oid) {
+            entry.resumes_at = Some(lsn);
+            self.changed.insert(oid);
+        }
+    }
+
+    /// Whether a table is still [interrupted](Self::interrupt) at `lsn`.
+    pub fn is_interrupted(&self, oid: u32, lsn: Lsn) -> bool {
+        self.entry(oid).and_then(|entry| entry.resumes_at).is_some_and(|end| lsn < end)
+    }
+
     /// Sets aside the tables that were no longer captured at `lsn`. `is_wanted` says whether the filters allow one.
     pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn, is_wanted: impl Fn(&Shape) -> bool) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
@@ -353,6 +366,7 @@ impl History {
             entry.since = Lsn(0);
             entry.selection = None;
             entry.looked_up_at = None;
+            entry.resumes_at = None;
             entry.write_count = None;
             entry.schema_memberships.clear();
             entry.shape.storage = None;

@@ -39,12 +39,12 @@ impl Statistics {
     pub async fn read(connection: &mut Connection, settings: &Settings, tables: &[Listed]) -> Result<Self> {
         let mut count = "0".to_owned();
         for (_, statistic, _) in captured_operations(settings) {
-            count += &format!(" + pg_stat_get_tuples_{statistic}(coalesce(relid::oid, t))");
+            count += &format!(" + pg_stat_get_tuples_{statistic}(coalesce(relid, t))");
         }
 
         let oids = catalog::oids(tables.iter().map(|table| table.oid));
-        let sql =
-            format!("SELECT t, sum({count}) FROM unnest({oids}) t LEFT JOIN pg_partition_tree(t) ON true GROUP BY t");
+        let tree = catalog::partition_tree("t");
+        let sql = format!("SELECT t, sum({count}) FROM unnest({oids}) t LEFT JOIN {tree} ON true GROUP BY t");
         let rows = connection.query(&sql).await?;
         let counts = rows.iter().map(|row| Ok((row.parse(0)?, row.parse(1)?))).collect::<Result<_>>()?;
 
@@ -98,13 +98,14 @@ pub async fn search(tables: &[u32], end: Lsn, settings: &Settings, context: &Con
            wanted AS (
              SELECT t, encode(convert_to(format('table %I.%I: %s:', nspname, relname, operation),
                current_setting('server_encoding')), 'escape') AS head
-             FROM unnest({oids}) t LEFT JOIN pg_partition_tree(t) ON true
-               JOIN pg_class c ON c.oid = coalesce(relid::oid, t) JOIN pg_namespace n ON n.oid = relnamespace,
+             FROM unnest({oids}) t LEFT JOIN {tree} ON true
+               JOIN pg_class c ON c.oid = coalesce(relid, t) JOIN pg_namespace n ON n.oid = relnamespace,
                unnest(ARRAY[{operations}]::text[]) operation)
            SELECT (SELECT sum(changes) FROM heads) >= {STEP_CHANGES},
              (SELECT string_agg(DISTINCT t::text, ' ') FROM heads JOIN wanted USING (head))"#,
         oids = catalog::oids(tables.iter().copied()),
         operations = catalog::literals(&operations),
+        tree = catalog::partition_tree("t"),
     );
 
     let mut found = BTreeSet::new();

@@ -193,9 +193,10 @@ impl Publications {
         settings: &Settings,
     ) -> Result<BTreeMap<u32, Vec<u32>>> {
         let sql = format!(
-            "SELECT coalesce(relid::oid, prrelid), r.oid FROM pg_publication_rel r \
-               JOIN pg_publication p ON p.oid = prpubid LEFT JOIN pg_partition_tree(prrelid) ON true \
+            "SELECT coalesce(relid, prrelid), r.oid FROM pg_publication_rel r \
+               JOIN pg_publication p ON p.oid = prpubid LEFT JOIN {} ON true \
              WHERE pubname IN ({}) AND ({} OR jsonb_strip_nulls(to_jsonb(r)) ?| '{{prqual,prattrs}}') ORDER BY 2",
+            catalog::partition_tree("prrelid"),
             catalog::literals(&self.names),
             self.names.len() == 1 || !self.is_maintained(settings),
         );
@@ -216,11 +217,12 @@ impl Publications {
         }
 
         let sql = format!(
-            "SELECT coalesce(relid::oid, objid), s.oid || ':' || d.xmin FROM pg_publication_namespace s \
+            "SELECT coalesce(relid, objid), s.oid || ':' || d.xmin FROM pg_publication_namespace s \
                JOIN pg_publication p ON p.oid = pnpubid JOIN pg_depend d ON refobjid = pnnspid \
                  AND refclassid = 'pg_namespace'::regclass AND classid = 'pg_class'::regclass \
-               LEFT JOIN pg_partition_tree(objid) ON true \
+               LEFT JOIN {} ON true \
              WHERE pubname IN ({}) ORDER BY 2",
+            catalog::partition_tree("objid"),
             catalog::literals(&self.names)
         );
         for row in connection.query(&sql).await? {

@@ -10,7 +10,7 @@ use highwater_connect_api::Result;
 use highwater_connect_net::postgres::quote;
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::{ANCESTORS, has_identity, is_unsent};
+use crate::catalog::{ANCESTORS, has_identity, is_unsent, partition_tree};
 use crate::connection::{Connection, malformed};
 use crate::pgoutput::{Attribute, Relation, ReplicaIdentity};
 use crate::rewrite::{self, Revision, Storage};
@@ -131,7 +131,7 @@ impl Shape {
                    'expression', (SELECT d.oid::int8 FROM pg_attrdef d \
                      WHERE adrelid = c.oid AND adnum = a.attnum AND a.attgenerated <> ''), \
                    'is_filled', atthasmissing OR atthasdef OR attnotnull OR typdefault IS NOT NULL \
-                     OR EXISTS (SELECT FROM pg_partition_tree(c.oid) JOIN pg_attribute part ON part.attrelid = relid \
+                     OR EXISTS (SELECT FROM {tree} JOIN pg_attribute part ON part.attrelid = relid \
                        WHERE c.relkind = 'p' AND part.attname = a.attname AND part.atthasmissing), \
                    'missing', CASE WHEN length(attmissingval::text) <= {MISSING_LENGTH_MAX} THEN attmissingval::text END, \
                    'labels', ARRAY(SELECT hashtext(e.oid || ':' || enumlabel) FROM pg_enum e \
@@ -142,7 +142,7 @@ impl Shape {
                'listings', (SELECT coalesce(json_object_agg(pub.pubname, r.oid::int8), '{{}}') \
                  FROM pg_publication_rel r JOIN pg_publication pub ON pub.oid = prpubid WHERE prrelid = c.oid), \
                'partitions', ARRAY(SELECT {} \
-                 FROM pg_partition_tree(c.oid) JOIN pg_class l ON l.oid = relid \
+                 FROM {tree} JOIN pg_class l ON l.oid = relid \
                  WHERE c.relkind = 'p' AND isleaf ORDER BY l.oid))",
             index("indisprimary"),
             index("indimmediate AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END"),
@@ -151,6 +151,7 @@ impl Shape {
             is_unsent = is_unsent("a", settings),
             revision = Revision::SQL,
             storage = Storage::SQL,
+            tree = partition_tree("c.oid"),
         )
     }
 

@@ -31,7 +31,7 @@ use self::reader::Reader;
 pub use self::sorting::Sorting;
 pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
-use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
+use crate::connection::{Connection, malformed};
 use crate::envelope::Provenance;
 use crate::pgoutput::{Cell, Lsn};
 use crate::shape::Shape;
@@ -48,7 +48,8 @@ const CEILINGS_MAX: usize = 128;
 const FLUSH_CHECKS_MAX: u32 = 3000;
 const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 /// How often a view is opened again because tables were locked, created or dropped meanwhile.
-const OPEN_ATTEMPTS_MAX: u32 = 100;
+const OPEN_ATTEMPTS_MAX: u32 = 200;
+const LOCK_PAUSE: Duration = Duration::from_millis(250);
 const KEY_CHANGED: &str = "a key has changed";
 
 /// One database transaction of the snapshot.
@@ -101,35 +102,32 @@ impl Slice {
         }
 
         for _ in 0..OPEN_ATTEMPTS_MAX {
+            // While it holds no lock, the session may wait for one.
+            connection.has_lock_timeout = false;
             let tables = unread(shared, &mut connection, progress).await?;
-            let begin = format!(
-                "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL {LOCK_TIMEOUT}; {} \
-                 SET LOCAL lock_timeout = 0; SELECT txid_current_snapshot()",
-                Listed::locks(tables.iter())
-            );
-            let mut view: View = match connection.query_one(&begin).await {
-                Err(error) if error.kind == ErrorKind::Unavailable => continue,
-                // A table was dropped or renamed since the listing.
-                Err(_) if unread(shared, &mut connection, progress).await? != tables => continue,
-                row => row?.parse(0)?,
+            connection.has_lock_timeout = true;
+
+            let mut view = match lock(&tables, shared, &mut connection, progress).await {
+                Ok(Some(view)) => view,
+                Ok(None) => continue,
+                Err(error) if error.kind == ErrorKind::Unavailable => {
+                    sleep(LOCK_PAUSE).await;
+                    continue;
+                }
+                Err(error) => return Err(error),
             };
 
-            // A migration may have committed between the listing and the locks.
-            let is_current = unread(shared, &mut connection, progress).await? == tables;
-            if is_current && !catalog::is_rewritten(&mut connection, &tables).await? {
-                if shared.streams() {
-                    view.lsn = flushed_position(&mut shared.connection).await?;
-                }
-                let time_us = now_ns() / 1000;
-                let is_first = progress.cursor().is_none();
-                let timer = SliceTimer::default();
-                let mut slice = Self { view, connection, time_us, tables, scan: None, timer, is_first };
-                if is_first && shared.streams() && !progress.is_repeat && progress.start.is_none() {
-                    slice.note_start(shared, progress).await?;
-                }
-                return Ok(slice);
+            if shared.streams() {
+                view.lsn = flushed_position(&mut shared.connection).await?;
             }
-            connection.query("ROLLBACK").await?;
+            let time_us = now_ns() / 1000;
+            let is_first = progress.cursor().is_none();
+            let timer = SliceTimer::default();
+            let mut slice = Self { view, connection, time_us, tables, scan: None, timer, is_first };
+            if is_first && shared.streams() && !progress.is_repeat && progress.start.is_none() {
+                slice.note_start(shared, progress).await?;
+            }
+            return Ok(slice);
         }
 
         Err(Error::unavailable("the tables are locked, or change too often to begin a snapshot")
@@ -490,6 +488,28 @@ async fn unread(shared: &Shared, connection: &mut Connection, progress: &Progres
     tables.retain(|table| shared.settings.common.snapshot_tables.allows(&table.to_string()));
     tables.sort_by_key(|table| progress.rank(table.oid));
     Ok(tables.into())
+}
+
+/// Begins a transaction in which `tables` are locked, and returns its view. `None` if a migration has changed them.
+async fn lock(
+    tables: &VecDeque<Listed>,
+    shared: &Shared,
+    connection: &mut Connection,
+    progress: &Progress,
+) -> Result<Option<View>> {
+    let locks = Listed::locks(tables.iter());
+    let begin = format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {locks} SELECT txid_current_snapshot()");
+    let locked = connection.query_one(&begin).await;
+
+    // A migration may have committed since the listing, and may have dropped or renamed a table.
+    if unread(shared, connection, progress).await? == *tables {
+        let view = locked?.parse(0)?;
+        if !catalog::is_rewritten(connection, tables).await? {
+            return Ok(Some(view));
+        }
+    }
+    connection.query("ROLLBACK").await?;
+    Ok(None)
 }
 
 /// A position after everything that is visible now, once it is flushed. Otherwise a crash of the server could undo what

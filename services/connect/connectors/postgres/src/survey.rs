@@ -49,8 +49,7 @@ impl Survey {
     /// Reads the catalog, and shows what is not captured together with `problems`.
     pub async fn take(shared: &mut Shared, mut problems: Problems) -> Result<Self> {
         let Shared { connection, settings, publications, context, incremental, history, .. } = shared;
-        let position = "SELECT pg_current_wal_insert_lsn()";
-        let start = connection.query_one(position).await?.parse(0)?;
+        let start = catalog::end_of_wal(connection).await?;
         let wanted = catalog::tables(connection, settings, publications.candidates()).await?;
         let published = catalog::tables(connection, settings, Scope::Published(&publications.names)).await?;
         let lacks_identity = history.shapes().any(|shape| missed_writes::are_possible(shape, settings));
@@ -74,7 +73,7 @@ impl Survey {
         let memberships = publications.memberships(connection, settings).await?;
         let schema_memberships = publications.schema_memberships(connection).await?;
         let unknown_types = unknown_types(connection, settings, &shapes).await?;
-        let end = connection.query_one(position).await?.parse(0)?;
+        let end = catalog::end_of_wal(connection).await?;
 
         for table in &wanted {
             if published.binary_search_by_key(&table.oid, |table| table.oid).is_err() {
@@ -311,11 +310,9 @@ async fn check_generated(shared: &mut Shared, listed: &Listed, shape: &Shape) ->
 /// A query for those of a table and its partitions that lack the identity, and the clause that sets it.
 fn identity_change(table: &Listed, identity: &Identity) -> (String, String) {
     let oid = table.oid;
-    let lacking = |code: char| {
-        format!(
-            "oid IN (SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid})) AND relreplident <> '{code}'"
-        )
-    };
+    let tree = catalog::partition_tree(&oid.to_string());
+    let lacking =
+        |code: char| format!("oid IN (SELECT {oid}::oid UNION SELECT relid FROM {tree}) AND relreplident <> '{code}'");
     let (condition, clause) = match identity {
         Identity::Default => (lacking('d'), "DEFAULT".to_owned()),
         Identity::Full => (lacking('f'), "FULL".to_owned()),

@@ -11,7 +11,7 @@ use highwater_connect_net::postgres::quote;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::escape::escape_literal;
 
-use crate::catalog::{USER_TABLE, has_identity};
+use crate::catalog::{USER_TABLE, has_identity, partition_tree};
 use crate::connection::{Connection, FORMATS, LOCK_TIMEOUT};
 use crate::history::Migration;
 use crate::settings::Settings;
@@ -94,6 +94,7 @@ fn function(name: &str, settings: &Settings) -> String {
         shape = Shape::sql("pg_relation_size(l.oid) > 0", settings),
         signature = signature("convert_to(item.content, 'UTF8')", "txid_current() % 4294967296"),
         slot = format_args!("'{slot}'"),
+        tree = partition_tree("c.oid"),
     );
 
     format!(

@@ -62,7 +62,7 @@ BEGIN
         'is_complete', TG_TAG <> 'ALTER TABLE' AND (p.puballtables OR c.relkind = 'p'),
         'writes', (SELECT txid_current() || ':'
             || sum(pg_stat_get_xact_tuples_updated(part) + pg_stat_get_xact_tuples_deleted(part))
-          FROM (SELECT c.oid UNION SELECT relid FROM pg_partition_tree(c.oid)) parts (part)
+          FROM (SELECT c.oid UNION SELECT relid FROM {tree}) parts (part)
           WHERE current_setting('track_counts')::boolean)))::text AS content
       FROM pg_publication p CROSS JOIN pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
       WHERE c.oid = ANY (changed) AND p.pubname = {inserts} AND {is_captured}

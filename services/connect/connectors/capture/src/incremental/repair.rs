@@ -195,6 +195,11 @@ impl<W> Incremental<W> {
         }
     }
 
+    /// Whether a repair makes a table's copies equal to it without an operator.
+    pub fn restores(&self, table: &str) -> bool {
+        self.is_announced(table) && !self.policy.excludes(table)
+    }
+
     /// Whether a table's repairs end with a notice. Only copies are to lose rows.
     pub(super) fn is_announced(&self, table: &str) -> bool {
         self.policy.usage(table) == Usage::Copy

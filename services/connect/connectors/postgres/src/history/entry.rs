@@ -44,6 +44,9 @@ pub struct Entry {
     /// The end of the WAL when a record last got TOAST values from the table instead of the stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) looked_up_at: Option<Lsn>,
+    /// Where the table's changes are sent again after an interruption. The columns of earlier ones are unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) resumes_at: Option<Lsn>,
     pub(super) gap: Option<Gap>,
     /// `None` until a survey has seen the table.
     #[serde(default)]

@@ -265,7 +265,7 @@ impl Scan {
 
 /// A flushed position after everything that is visible now. A flush is only forced if none comes by itself.
 async fn durable_position(connection: &mut Connection) -> Result<Lsn> {
-    let lsn: Lsn = connection.query_one("SELECT pg_current_wal_insert_lsn()").await?.parse(0)?;
+    let lsn = catalog::end_of_wal(connection).await?;
     for _ in 0..CHECKS_MAX {
         if connection.query_one("SELECT pg_current_wal_flush_lsn()").await?.parse::<Lsn>(0)? >= lsn {
             return Ok(lsn);

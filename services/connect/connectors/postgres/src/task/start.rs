@@ -12,6 +12,7 @@ use crate::landmark::{self, Landmark};
 use crate::offset::Offset;
 use crate::pgoutput::Lsn;
 use crate::settings::SnapshotMode;
+use crate::shape::Shape;
 use crate::slot::{self, Replication, Slot};
 use crate::snapshot::Progress;
 use crate::stream::Stream;
@@ -82,6 +83,9 @@ impl Shared {
         let is_first = stored.is_none() || starts_over;
         self.publications.prepare(&mut self.connection, &self.settings, is_first).await?;
         let mut problems = survey::publish(self).await?;
+        let oids = self.history.shapes().map(|shape| shape.oid);
+        let skipped: Vec<_> =
+            oids.filter(|oid| stored.is_some_and(|stored| self.history.is_interrupted(*oid, stored.resume))).collect();
         if stored.is_none() || interruption.is_some() {
             self.newly_published.clear();
             self.history.rewind();
@@ -97,6 +101,9 @@ impl Shared {
 
         let has_same_tables = interruption.is_some_and(|interruption| !interruption.is_other_system);
         let confirmed = self.ensure_slot(slot, has_same_tables, &mut replication).await?;
+        if has_same_tables && matches!(slot, Slot::Confirmed(_)) {
+            self.skip_unknown_columns(&skipped).await?;
+        }
         offset.resume = offset.resume.max(confirmed);
 
         let first = Landmark { lsn: offset.resume, commit_us: None, server_start_us };
@@ -121,6 +128,26 @@ impl Shared {
             history.observe(shape, position, None, &settings.common.columns);
         }
         Ok(position)
+    }
+
+    /// A slot that exists already cannot tell which columns the tables had where the stream goes on. Positions still
+    /// identify them, unless one was dropped. Such a table continues at the present, and so do those that an earlier
+    /// interruption has `skipped` beyond the offset.
+    async fn skip_unknown_columns(&mut self, skipped: &[u32]) -> Result<()> {
+        let Self { connection, settings, history, incremental, .. } = self;
+        let start = catalog::end_of_wal(connection).await?;
+        let shapes = Shape::read(connection, settings, history.shapes().map(|shape| shape.oid)).await?;
+        let end = catalog::end_of_wal(connection).await?;
+
+        for shape in shapes.into_iter().filter(|shape| settings.common.captures(&shape.schema, &shape.name)) {
+            let is_unknown = skipped.contains(&shape.oid)
+                || history.entry(shape.oid).is_some_and(|entry| entry.shape.loses_columns(&shape));
+            if is_unknown && !shape.primary_key.is_empty() && incremental.restores(&shape.qualified_name()) {
+                history.interrupt(shape.oid, end);
+                history.observe(shape, start, None, &settings.common.columns);
+            }
+        }
+        Ok(())
     }
 
     /// Checks that a server that has restarted still has the history of the offset.
