@@ -13,6 +13,15 @@ def ddl_that_changes_rows_is_repaired(it):
     it.expect_equal("items")
 
 
+def a_new_key_is_repaired(it):
+    """Consumers that store rows by key kept each row under its old key too."""
+    it.sql("INSERT INTO items VALUES (1, 10), (2, 20)")
+    it.start()
+    it.catch_up()
+    it.sql("ALTER TABLE items DROP PRIMARY KEY, ADD PRIMARY KEY (n)", "DELETE FROM items WHERE id = 1")
+    it.expect_equal("items")
+
+
 def a_snapshot_that_an_earlier_release_has_advised_is_taken(it):
     it.fill("items", [1])
     it.start({"snapshot.mode": "no_data"})
@@ -243,7 +252,7 @@ LABEL_CHECKS = [labels_with_emojis_and_question_marks_are_exact, a_question_mark
                 stored_labels_that_cannot_be_read_are_not_trusted]
 CHECKS = [*LABEL_CHECKS,
           ddl_that_changes_rows_is_repaired, a_snapshot_that_an_earlier_release_has_advised_is_taken,
-          ddl_restarts_a_running_snapshot,
+          a_new_key_is_repaired, ddl_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_is_read, a_shared_topic_stops_the_task,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,

@@ -8,7 +8,7 @@ from servers import consume, wait_for_messages
 
 QUICK = {"status.update.interval.ms": 500, "skipped.operations": "none"}
 COLUMNS = "(id int PRIMARY KEY, n int NOT NULL, note text)"
-REKEY = "ALTER TABLE {0} DROP CONSTRAINT {0}_pkey; %s; ALTER TABLE {0} ADD PRIMARY KEY (id, n)"
+REKEY = "ALTER TABLE {0} DROP CONSTRAINT {0}_pkey; %s; ALTER TABLE {0} ADD PRIMARY KEY (id)"
 # Each table's migration, as a list of transactions. Tables whose names start with `p_` are partitioned.
 LOGGED = {
     "widened": ["ALTER TABLE {0} ALTER n TYPE bigint"],
@@ -20,6 +20,8 @@ LOGGED = {
 }
 UNLOGGED = {
     "replaced": ["ALTER TABLE {0} DROP note, ADD note text"],
+    "new_key": ["ALTER TABLE {0} DROP CONSTRAINT {0}_pkey, ADD PRIMARY KEY (n, id)"],
+    "later_key": ["ALTER TABLE {0} DROP CONSTRAINT {0}_pkey; ALTER TABLE {0} ADD PRIMARY KEY (n)"],
     "filled": ["ALTER TABLE {0} ADD more int DEFAULT 7"],
     "recomputed": ["ALTER TABLE {0} ALTER n TYPE int USING n + 1"],
     "converted": ["ALTER TABLE {0} ALTER n TYPE text"],

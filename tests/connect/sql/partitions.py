@@ -6,7 +6,7 @@ import time
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import wait_for
-from repairs import PARTITIONED, command, expect_warning, stop
+from repairs import PARTITIONED, command, expect_copies, expect_warning, stop
 from replicas import REPLICA
 from servers import Postgres
 from setting import SCHEMALESS, Setting
@@ -57,20 +57,26 @@ def a_migration_waits_for_the_older_records_of_other_partitions(it: Setting) -> 
         assert not warnings(it, name)
 
 
-def a_partition_that_has_overtaken_a_migration_is_reported(it: Setting) -> None:
-    """The key changes and changes back, so the newest record fits the table as it is."""
-    topic = Topic(it, "reverted")
-    row = {"id": 1, "code": 7}
-    topic.write(0, {"id": 1}, row, columns(*row))
-    it.sink("reverted", UPSERT | SCHEMALESS)
-    it.expect("SELECT id FROM reverted", [(1,)])
-    stop(it, "reverted")
+def a_partition_that_has_overtaken_a_new_key_is_repaired(it: Setting) -> None:
+    """The key changes and changes back, so the newest records fit the table as it is."""
+    with Postgres() as source:
+        source.sql("CREATE TABLE reverted (id int PRIMARY KEY, code int NOT NULL);"
+                   "INSERT INTO reverted SELECT n, n FROM generate_series(1, 40) n")
+        it.worker.put("reverted-in", source.capture("back") | PARTITIONED)
+        wait_for("topic", lambda: it.read("back.public.reverted"), interval=1)
+        it.sink("reverted", UPSERT | {"topics": "back.public.reverted", "table.name.format": "reverted"})
+        query = "SELECT id, code FROM {} ORDER BY id"
+        expect_copies(it, source, query, "reverted", ["reverted"])
+        stop(it, "reverted")
 
-    topic.write(0, {"id": 1}, row, columns(*row))
-    topic.write(1, {"code": 7}, row, columns(*row))
-    topic.write(0, {"id": 1}, row, columns(*row))
-    command(it, "resume", "reverted")
-    expect_warning(it, "reverted", "may differ from its source")
+        rekey = "ALTER TABLE reverted DROP CONSTRAINT reverted_pkey, ADD PRIMARY KEY ({})".format
+        for change in (rekey("code"), "UPDATE reverted SET id = 100 WHERE code = 1", rekey("id"),
+                       "DELETE FROM reverted WHERE id = 100", "UPDATE reverted SET code = -code"):
+            source.sql(change)
+        expect_warning(it, "reverted-in", "it has a new key")
+        command(it, "resume", "reverted")
+        expect_copies(it, source, query, "reverted", ["reverted"])
+        wait_for("no warning", lambda: not warnings(it, "reverted"))
 
 
 def a_large_value_waits_for_its_old_key(it: Setting) -> None:
@@ -140,7 +146,7 @@ def expect_offsets(it: Setting, name: str, total: int) -> None:
 
 CHECKS = [
     a_migration_waits_for_the_older_records_of_other_partitions,
-    a_partition_that_has_overtaken_a_migration_is_reported,
+    a_partition_that_has_overtaken_a_new_key_is_repaired,
     a_large_value_waits_for_its_old_key,
     tasks_that_lag_follow_changes_that_span_partitions,
 ]

@@ -39,6 +39,24 @@ def expect_copies(it: Setting, source: Postgres, query: str, table: str, copies:
         it.expect(query.format(copy), source.sql(query.format(table)))
 
 
+def a_reloaded_row_waits_until_a_truncation_has_freed_its_unique_value(it: Setting) -> None:
+    """The task failed at the new row, and so never applied the truncation."""
+    table = "CREATE TABLE members (id int PRIMARY KEY, badge int UNIQUE)"
+    it.sql(table)
+    with Postgres() as source:
+        source.sql(f"{table}; INSERT INTO members SELECT n, n FROM generate_series(1, 9) n")
+        it.worker.put("members-in", source.capture("club") | PARTITIONED)
+        wait_for("topic", lambda: it.read("club.public.members"), interval=1)
+        it.sink("members", UPSERT | {"topics": "club.public.members", "table.name.format": "members",
+                                     "exclusive.tables": "members", "tasks.max": 2})
+        query = "SELECT id, badge FROM {} ORDER BY id"
+        expect_copies(it, source, query, "members", ["members"])
+
+        source.sql("TRUNCATE members; INSERT INTO members SELECT n + 100, n FROM generate_series(1, 9) n")
+        expect_copies(it, source, query, "members", ["members"])
+        assert not any(task["failures"] for task in it.worker.status("members")["tasks"])
+
+
 def a_repair_follows_truncations_and_migrations_by_itself(it: Setting) -> None:
     """The copies kept the truncated rows and the old values, while all connectors ran."""
     with Postgres() as source:
@@ -471,6 +489,7 @@ CHECKS = [
     a_repair_stops_a_sink_that_spreads_rows_over_tables,
     a_copy_stops_while_it_may_not_read_the_repairs,
     a_truncation_that_a_transform_drops_stops_a_copy,
+    a_reloaded_row_waits_until_a_truncation_has_freed_its_unique_value,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_replacement_spares_the_rows_of_another_connector,
     the_advice_helps_a_copy_whose_stale_row_prevents_a_new_key,

@@ -141,7 +141,11 @@ async fn remove_changed(
                 databases.remove(name);
             } else if !matches!(
                 change,
-                Change::Truncated(_) | Change::RowsChanged(_) | Change::ColumnRenamed(..) | Change::RowsRemoved(_)
+                Change::Truncated(_)
+                    | Change::RowsChanged(_)
+                    | Change::ColumnRenamed(..)
+                    | Change::Rekeyed(_)
+                    | Change::RowsRemoved(_)
             ) {
                 for name in tables_of(&change) {
                     tables.remove(name);

@@ -238,6 +238,7 @@ impl History {
                 | Change::Unknown(_)
                 | Change::RowsChanged(_)
                 | Change::ColumnRenamed(..)
+                | Change::Rekeyed(_)
                 | Change::RowsRemoved(_) => {}
             }
         }
@@ -293,6 +294,7 @@ pub fn tables_of(change: &Change) -> Vec<&TableName> {
         | Change::Unknown(name)
         | Change::RowsChanged(name)
         | Change::ColumnRenamed(name, _)
+        | Change::Rekeyed(name)
         | Change::RowsRemoved(name) => vec![name],
         Change::Renamed { from, to } => vec![to, from],
         Change::Database(_) => Vec::new(),

@@ -59,6 +59,8 @@ pub enum Change {
     RowsRemoved(TableName),
     /// A column has got this name, or has taken it from a dropped one.
     ColumnRenamed(TableName, String),
+    /// The table has got a key with other columns.
+    Rekeyed(TableName),
     /// The database was created, altered or dropped.
     Database(String),
 }
@@ -347,6 +349,9 @@ impl Catalog {
                 let renamed = self.table(name).map(|old| table.follow_column_names(old)).unwrap_or_default();
                 let mut changes = vec![Change::Defined(name.clone())];
                 changes.extend(renamed.into_iter().map(|column| Change::ColumnRenamed(name.clone(), column)));
+                if self.table(name).is_some_and(|old| table.has_new_key(old)) {
+                    changes.push(Change::Rekeyed(name.clone()));
+                }
                 self.set_table(name.clone(), table);
                 (changes, changes_rows)
             }

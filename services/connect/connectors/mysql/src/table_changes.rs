@@ -44,7 +44,11 @@ impl TableChanges {
             Change::Dropped(name) => (&name.database, Some("DROP")),
             Change::Truncated(name) => (&name.database, None),
             Change::Database(name) if shared.settings.captures_database(name) => (name, None),
-            Change::Database(_) | Change::RowsChanged(_) | Change::ColumnRenamed(..) | Change::RowsRemoved(_) => {
+            Change::Database(_)
+            | Change::RowsChanged(_)
+            | Change::ColumnRenamed(..)
+            | Change::Rekeyed(_)
+            | Change::RowsRemoved(_) => {
                 return None;
             }
         };

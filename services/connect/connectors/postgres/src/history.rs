@@ -43,6 +43,8 @@ pub struct History {
     extra_rows: BTreeMap<String, &'static str>,
     /// Since the last report: the tables whose topics have a column's values under another name.
     renamed_columns: BTreeSet<String>,
+    /// Since the last report: the tables whose topics have their rows under another key.
+    rekeyed: BTreeSet<String>,
     pub excluded_names: ExcludedNames,
 }
 
@@ -66,6 +68,7 @@ impl History {
             changed_gaps,
             extra_rows: BTreeMap::new(),
             renamed_columns: BTreeSet::new(),
+            rekeyed: BTreeSet::new(),
             excluded_names: ExcludedNames::default(),
         })
     }
@@ -147,6 +150,10 @@ impl History {
         let sent = known.filter(|entry| has_copies && !entry.gap.as_ref().is_some_and(|gap| gap.is_initial));
         if reason.is_none() && sent.is_some_and(|entry| entry.renames_column(&shape, columns)) {
             self.renamed_columns.insert(shape.qualified_name());
+        }
+
+        if reason.is_none() && sent.is_some_and(|entry| entry.changes_key(&shape)) {
+            self.rekeyed.insert(shape.qualified_name());
         }
 
         let had_identity = known.is_none_or(|entry| entry.shape.has_identity);
@@ -388,6 +395,9 @@ impl History {
         }
         for name in std::mem::take(&mut self.renamed_columns) {
             incremental.note_renamed_column(&name);
+        }
+        for name in std::mem::take(&mut self.rekeyed) {
+            incremental.note_new_key(&name);
         }
         if self.changed_gaps.is_empty() {
             return;

@@ -286,6 +286,7 @@ impl<'a> Repairs<'a> {
         pipeline: &mut Pipeline,
         sink: &mut dyn Sink,
     ) -> Result<Option<Job>> {
+        let is_truncation = !notice.ends.is_empty() && notice.ends == notice.begins;
         let Notice { id, topic_id, begins, mut provenance, .. } = notice;
         let layout = self.admin.layout(&topic).await?.filter(|layout| topic_id == layout.id.to_string());
         let Some(layout) = layout else { return Ok(None) };
@@ -297,7 +298,13 @@ impl<'a> Repairs<'a> {
 
         let starts = self.admin.list_offsets(&topic, layout, EARLIEST, Isolation::ReadUncommitted).await?;
         let mut ends = self.admin.list_offsets(&topic, layout, LATEST, Isolation::ReadUncommitted).await?;
-        ends.retain(|partition, end| starts.get(partition) != Some(end));
+        // Compaction may have moved a repair's rows up to here. A truncation has none, and may block later records.
+        if is_truncation {
+            for (partition, end) in &mut ends {
+                *end = begins.get(partition.index.0 as usize).map_or(0, |begin| *begin.min(end));
+            }
+        }
+        ends.retain(|partition, end| starts.get(partition) < Some(end));
 
         let filter = pipeline.has_filter().then(|| "a filter of the sink may drop rows".to_owned());
         provenance.doubt = provenance.doubt.or(filter);

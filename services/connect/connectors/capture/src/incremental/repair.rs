@@ -60,6 +60,13 @@ impl<W> Incremental<W> {
         }
     }
 
+    /// Queues a repair of a table whose topic has its rows under another key.
+    pub fn note_new_key(&mut self, table: &str) {
+        if self.is_announced(table) {
+            self.note_extra_rows(table, "it has a new key");
+        }
+    }
+
     /// Queues a repair of every captured table. `reason` is a clause.
     pub fn note_lost_changes(&mut self, reason: &str) {
         self.state.due_after = Some(String::new());

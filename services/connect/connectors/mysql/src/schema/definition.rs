@@ -187,6 +187,13 @@ impl TableDefinition {
         declared.or_else(|| self.unique_keys().find(has_no_nulls)).unwrap_or_default()
     }
 
+    /// Whether it has a key, and `old` has had none or one with other columns.
+    pub fn has_new_key(&self, old: &Self) -> bool {
+        let ids = |table: &Self| table.primary_key().into_iter().map(|at| table.columns[at].id).collect::<Vec<_>>();
+        let key = ids(self);
+        !key.is_empty() && key != ids(old)
+    }
+
     /// The known foreign keys through which the server changes this table. Other engines ignore theirs.
     pub fn reacting_keys(&self) -> &[ForeignKey] {
         self.foreign_keys.as_deref().filter(|_| !self.has_other_engine).unwrap_or_default()

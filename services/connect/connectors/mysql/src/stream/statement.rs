@@ -100,6 +100,7 @@ impl Emitter<'_> {
             Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
             Change::Defined(name) | Change::Unknown(name) => self.maybe_succeed(name),
             Change::ColumnRenamed(name, column) => self.note_renamed_column(name, column),
+            Change::Rekeyed(name) if self.needs_repair(name) => self.shared.incremental.note_new_key(&name.to_string()),
             Change::Renamed { from, to } => {
                 self.shared.history.take_departure(to);
 
@@ -113,7 +114,7 @@ impl Emitter<'_> {
                     self.shared.repair(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            Change::Dropped(_) | Change::Database(_) => {}
+            Change::Rekeyed(_) | Change::Dropped(_) | Change::Database(_) => {}
         }
         Ok(())
     }

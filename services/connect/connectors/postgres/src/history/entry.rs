@@ -210,6 +210,15 @@ impl Entry {
         })
     }
 
+    /// Whether the primary key of `next` has other columns than the last one that the table has had.
+    pub(super) fn changes_key(&self, next: &Shape) -> bool {
+        if !self.shape.primary_key.is_empty() {
+            return self.shape.primary_key != next.primary_key;
+        }
+        let columns = next.primary_key.iter().filter_map(|number| next.column(*number));
+        !columns.map(|column| &column.name).eq(&self.dropped_key)
+    }
+
     /// How the way to `next` may have removed rows without a trace in the stream.
     pub(super) fn unlogged_removal(&self, next: &Shape, migration: Option<&Migration>) -> Option<&'static str> {
         if self.shape.is_relisted(next) {

@@ -19,7 +19,6 @@ const CHECK_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hazard {
     Truncation,
-    Migration,
     MovedValue,
 }
 
@@ -28,7 +27,6 @@ impl Hazard {
     pub fn warn(self, table: &str, warnings: &Warnings) {
         let (event, preparation) = match self {
             Self::Truncation => ("it was truncated", ""),
-            Self::Migration => ("its key, or the name or type of a column, has changed", ""),
             Self::MovedValue => (
                 "a row with an unchanged large value has changed its key",
                 " REPLICA IDENTITY FULL in the source prevents this.",

@@ -2,7 +2,7 @@
 //!
 //! Topics are read independently, so a child row can precede its parent, and a parent's delete those of its children.
 //! A write that violates a foreign key is therefore deferred, and tried again after the others. The writes of one row
-//! keep their order.
+//! keep their order. The same goes for a captured row whose unique value may still belong to an outdated one.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +21,15 @@ const DEFERRED_MAX: usize = 64;
 pub struct Entry {
     pub write: Write,
     pub origin: Origin,
+    /// Whether a row that another partition or a repair has yet to change could make it fail.
+    pub may_conflict: bool,
+}
+
+/// An entry that fails now, and may succeed after other writes.
+pub struct Violation {
+    pub position: usize,
+    pub error: Error,
+    pub is_foreign_key: bool,
 }
 
 /// The entries that could not be applied, by their positions.
@@ -28,8 +37,7 @@ pub struct Entry {
 pub struct Failures {
     /// These fail whatever comes later.
     pub refused: Vec<(usize, Error)>,
-    /// These violate a foreign key.
-    pub violations: Vec<(usize, Error)>,
+    pub violations: Vec<Violation>,
     /// The violations, and the entries that must follow them.
     deferred: BTreeMap<TopicPartition, Vec<usize>>,
 }
@@ -104,16 +112,19 @@ impl Failures {
         self.refused.is_empty() && self.violations.is_empty()
     }
 
-    fn add(&mut self, entries: &[Entry], position: usize, error: Error, is_violation: bool) {
-        let Entry { write, origin } = &entries[position];
+    fn add(&mut self, entries: &[Entry], position: usize, error: Error, is_foreign_key: bool) {
+        let Entry { write, origin, may_conflict } = &entries[position];
         let error = error.about(&write.table.name);
-        if is_violation {
+        if is_foreign_key {
             // The parent may be gone for good, and the source has then changed or deleted this row too.
             if !is_overwritten(entries, position) {
-                let remedy = "If the source enforces this foreign key, set foreign.key.checks=false.";
-                self.violations.push((position, error.with_remedy(remedy)));
+                let error = error.with_remedy("If the source enforces this foreign key, set foreign.key.checks=false.");
+                self.violations.push(Violation { position, error, is_foreign_key });
                 self.defer(entries, position);
             }
+        } else if *may_conflict {
+            self.violations.push(Violation { position, error, is_foreign_key });
+            self.defer(entries, position);
         } else if self.deferred.contains_key(&origin.partition) {
             // It may have failed only because it has overtaken another, as with a unique value that changes rows.
             self.defer(entries, position);
@@ -128,7 +139,7 @@ impl Failures {
 
     /// Whether an entry has to wait for one that is deferred.
     fn must_follow(&self, entries: &[Entry], position: usize) -> bool {
-        let Entry { write, origin } = &entries[position];
+        let Entry { write, origin, .. } = &entries[position];
         let Some(deferred) = self.deferred.get(&origin.partition) else { return false };
         // The insert of a changed key copies values from the row under the old key, which `overlaps` does not compare.
         let reads_old_key = write.reads && !write.after.is_empty();
@@ -139,7 +150,7 @@ impl Failures {
 
 /// Whether a later write of the partition leaves the row in the same state with or without this one.
 fn is_overwritten(entries: &[Entry], position: usize) -> bool {
-    let Entry { write, origin } = &entries[position];
+    let Entry { write, origin, .. } = &entries[position];
     let of_partition = entries[position..].iter().filter(|entry| entry.origin.partition == origin.partition);
     let of_row = of_partition.map(|entry| &entry.write).filter(|later| later.overlaps(write));
     let replaces = |later: &Write| match later.action {

@@ -26,17 +26,6 @@ pub struct Order {
     waits: BTreeMap<TopicPartition, (i64, Instant)>,
 }
 
-/// Where the other partitions are, compared with a record.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Others {
-    /// One has older records to write.
-    Behind,
-    /// They have written all older records, and no others.
-    Level,
-    /// None is behind, and one may have written newer records.
-    Ahead,
-}
-
 impl Order {
     pub fn attach(&mut self, topics: Rc<dyn TopicLookup>) {
         self.topics = Some(topics);
@@ -61,34 +50,26 @@ impl Order {
         Ok(is_partitioned)
     }
 
-    /// Compares the committed offsets of the other partitions with a record's timestamp.
-    pub async fn others(
+    /// Whether another partition has yet to commit records with an earlier timestamp than this one's.
+    pub async fn has_older_records(
         &mut self,
         connection: &mut Connection,
         offsets: &OffsetTable,
         record: &Record,
-    ) -> Result<Others> {
+    ) -> Result<bool> {
         let own = &*origin(record).partition;
+        let Some(timestamp) = record.timestamp else { return Ok(false) };
         if !self.has_several_partitions(&own.topic).await? {
-            return Ok(Others::Level);
+            return Ok(false);
         }
-        let Some(timestamp) = record.timestamp else { return Ok(Others::Ahead) };
 
         let mut older = self.topics().offsets_before(&own.topic, timestamp).await?;
         older.remove(own);
         let (committed, _) = offsets.read_topic(connection, &own.topic, false).await?;
-
-        let mut others = Others::Level;
-        for (partition, range) in &older {
+        Ok(older.iter().any(|(partition, range)| {
             let next = committed.get(partition).copied().unwrap_or(range.start);
-            if next < range.end && !range.is_empty() {
-                return Ok(Others::Behind);
-            }
-            if next > range.end {
-                others = Others::Ahead;
-            }
-        }
-        Ok(others)
+            next < range.end && !range.is_empty()
+        }))
     }
 
     /// For how long a record has held up its partition, counted from the first call for it.

@@ -58,13 +58,11 @@ pub struct Table {
 pub enum Target {
     /// It has a column for each field.
     Ready(Rc<Table>),
-    /// It is ready after a migration that must precede the newer records of all partitions.
-    Reshaped(Rc<Table>),
     /// It does not exist, and only rows would be deleted.
     Missing,
     /// It has to be altered, after the earlier writes to it are committed.
     InUse,
-    /// It has to be altered by [`Tables::reshape`], after the older records of all partitions are committed.
+    /// It has to be altered by [`Tables::migrate`], after the older records of all partitions are committed.
     Unordered,
     /// Its rows prevent a migration, as when they have no value for a new key.
     Outdated(Error),
@@ -122,23 +120,9 @@ impl Tables {
         }
     }
 
-    /// Makes the migration for which [`Self::prepare`] has returned [`Target::Unordered`].
-    pub async fn reshape(
-        &mut self,
-        connection: &mut Connection,
-        settings: &Settings,
-        change: &Change<'_>,
-    ) -> Result<Target> {
-        // Another task may have made it meanwhile.
-        let table = self.describe_with_attributes(connection, &change.table).await?;
-        match self.migrate(connection, settings, change, true).await? {
-            Target::Ready(altered) if table.is_reshaped(&altered, change) => Ok(Target::Reshaped(altered)),
-            other => Ok(other),
-        }
-    }
-
-    /// Alters a table step by step until it can take the change, and describes it anew before each step.
-    async fn migrate(
+    /// Alters a table step by step until it can take the change, and describes it anew before each step. `is_ordered`
+    /// says whether the older records of all partitions are committed.
+    pub async fn migrate(
         &mut self,
         connection: &mut Connection,
         settings: &Settings,
@@ -256,12 +240,6 @@ impl Table {
             marks,
             columns,
         }
-    }
-
-    /// Whether `altered` has another key, or has renamed a column for a change that has no position to order it by.
-    fn is_reshaped(&self, altered: &Self, change: &Change<'_>) -> bool {
-        let mut pairs = self.columns.iter().zip(&altered.columns);
-        pairs.any(|(old, new)| old.is_primary != new.is_primary || (change.lsn == 0 && old.name != new.name))
     }
 
     /// `ByLogicalTableRouter` adds a field to keys. A table without that column does not merge several sources.

@@ -17,10 +17,10 @@ use highwater_connect_api::{
 use super::change::{Change, Extras};
 use super::constraints;
 use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_partial_key, warn_of_removed_rows};
-use super::isolation::{self, Entry, Failures};
+use super::isolation::{self, Entry, Failures, Violation};
 use super::moved;
 use super::offsets::OffsetTable;
-use super::order::{Order, Others};
+use super::order::Order;
 use super::outdated::OutdatedTables;
 use super::queue::{Queue, origin};
 use super::replacement::{Barrier, Verdict};
@@ -36,6 +36,8 @@ use crate::dialect::TableName;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the other partitions are written before those that wait for a foreign key are tried again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a captured row waits for another partition or a repair to free its value in a unique index.
+const CONFLICT_WAIT: Duration = Duration::from_secs(15);
 /// After this long, a wait is reported.
 const WAIT_WARNING: Duration = Duration::from_secs(5);
 /// How long a migration waits at least, for older records of other partitions that have the same timestamp.
@@ -177,9 +179,13 @@ impl SinkTask {
             // A violation is final only if every other write has had its chance.
             let Failures { mut refused, mut violations, .. } = failures;
             if refused.is_empty() && !is_shortened {
-                let wait = self.writer.settings.foreign_key_wait;
-                let is_overdue = |position: usize| self.queue.age(&prepared.entries[position].origin) >= wait;
-                refused.extend(violations.extract_if(.., |(position, _)| is_overdue(*position)));
+                let is_overdue = |violation: &mut Violation| {
+                    let wait =
+                        if violation.is_foreign_key { self.writer.settings.foreign_key_wait } else { CONFLICT_WAIT };
+                    self.queue.age(&prepared.entries[violation.position].origin) >= wait
+                };
+                let overdue = violations.extract_if(.., is_overdue);
+                refused.extend(overdue.map(|violation| (violation.position, violation.error)));
             }
             if refused.is_empty() {
                 self.postpone(prepared, &violations);
@@ -195,10 +201,10 @@ impl SinkTask {
         }
     }
 
-    /// Ends each partition before its first violation of a foreign key.
-    fn postpone(&self, prepared: &mut Prepared, violations: &[(usize, Error)]) {
+    /// Ends each partition before its first violation.
+    fn postpone(&self, prepared: &mut Prepared, violations: &[Violation]) {
         // In reverse, so that a partition's first violation sets its end last.
-        for (position, error) in violations.iter().rev() {
+        for Violation { position, error, .. } in violations.iter().rev() {
             let origin @ Origin { partition, offset } = &prepared.entries[*position].origin;
             prepared.ends.insert(TopicPartition::clone(partition), *offset);
             if self.queue.age(origin) >= WAIT_WARNING {
@@ -338,7 +344,7 @@ impl Writer {
         change.is_split = change.other_key.is_some() && self.order.has_several_partitions(topic).await?;
 
         let write = match self.prepare_table(record, &mut change, offsets, prepared).await? {
-            Target::Ready(table) | Target::Reshaped(table) => Write::new(table, &change, settings)?,
+            Target::Ready(table) => Write::new(table, &change, settings)?,
             Target::Missing => return Ok(true),
             Target::InUse | Target::Unordered => return Ok(false),
             Target::Outdated(error) if settings.truncates && change.is_envelope => {
@@ -374,7 +380,8 @@ impl Writer {
         warn_of_partial_key(record, &change, &write, &self.warnings);
 
         prepared.tables.insert(change.table);
-        prepared.entries.push(Entry { write, origin: origin(record).clone() });
+        let may_conflict = change.lineage.is_some() && write.table.unique_keys.len() > 1;
+        prepared.entries.push(Entry { write, origin: origin(record).clone(), may_conflict });
         Ok(true)
     }
 
@@ -384,7 +391,7 @@ impl Writer {
         record: &Record,
         change: &mut Change<'_>,
         offsets: &OffsetTable,
-        prepared: &mut Prepared,
+        prepared: &Prepared,
     ) -> Result<Target> {
         let Self { connection, settings, tables, order, .. } = self;
         let origin = origin(record);
@@ -397,17 +404,13 @@ impl Writer {
 
         let waited = order.note_wait(origin);
         let is_early = waited < MIGRATION_WAIT_MIN && order.has_several_partitions(topic).await?;
-        let others = order.others(connection, offsets, record).await?;
-        if is_early || others == Others::Behind {
+        if is_early || order.has_older_records(connection, offsets, record).await? {
             self.report_wait(origin, waited, "all partitions have reached a migration");
             return Ok(target);
         }
 
-        let target = tables.reshape(connection, settings, change).await?;
-        if let (Target::Reshaped(table), Others::Ahead) = (&target, others) {
-            prepared.note_hazard(Hazard::Migration, record, &table.name);
-        }
-        Ok(target)
+        // Another partition may be ahead, but the source repairs a table after a new key or name.
+        tables.migrate(connection, settings, change, true).await
     }
 
     /// Returns false if one half of a change of a row's key has to wait for the other.
@@ -429,7 +432,7 @@ impl Writer {
 
         // Without an LSN, the saved values may be those of an equal, earlier change.
         let is_behind = (is_overdue || change.lsn == 0)
-            && self.order.others(&mut self.connection, offsets, record).await? == Others::Behind;
+            && self.order.has_older_records(&mut self.connection, offsets, record).await?;
         if !is_behind && self.connection.exists(query).await? {
             return Ok(true);
         }
