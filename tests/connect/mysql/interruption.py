@@ -71,8 +71,9 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     it.catch_up()
     assert [(event["op"], event["after"]["n"]) for event in it.events("outbox")] == [("c", 1), ("r", 0)]
     assert changes(it, "widened") == changes(it, "swapped") == [("c", 1)]
-    # The old row now has the key under which the new one was sent.
-    assert changes(it, "rekeyed") == [("c", 1), ("r", 2), ("r", 1)]
+    # The old row now has the key under which the new one was sent. The repair for the new key then sends both again.
+    it.wait("the repair", lambda: len(changes(it, "rekeyed")) >= 5)
+    assert changes(it, "rekeyed") == [("c", 1), ("r", 2), ("r", 1), ("r", 2), ("r", 1)]
     assert "streamed_page" not in str(it.worker.call("GET", f"{it.path}/offsets"))
     assert "weak_delivery" not in it.status()
 

@@ -88,5 +88,20 @@ def the_snapshot_gives_way_to_a_migration(it: Capture) -> None:
     it.expect("a", [("r", 1)])
 
 
+def a_slice_ends_when_a_migration_waits_for_it(it: Capture) -> None:
+    """It kept the locks of all unread tables until its time was over, and the application queued behind the migration."""
+    it.sql("CREATE TABLE big (id int PRIMARY KEY); INSERT INTO big SELECT generate_series(1, 1000000); "
+           "CREATE TABLE later (id int PRIMARY KEY, v text); "
+           "INSERT INTO later SELECT n, repeat('v', 200) FROM generate_series(1, 100000) n")
+    it.start({"snapshot.slice.ms": 3_600_000})
+    is_locked = "SELECT FROM pg_locks WHERE relation = 'later'::regclass AND EXISTS (SELECT FROM pg_stat_activity a " \
+                "WHERE a.pid = pg_locks.pid AND query LIKE '%\"big\"%LIMIT 50000%')"
+    wait_for("the slice", lambda: it.sql(is_locked))
+
+    it.sql("ALTER TABLE later ADD n int")
+    assert "snapshot_progress" in str(it.worker.call("GET", "/connectors/db/offsets"))
+
+
 CHECKS = [no_timeout_of_the_server_restarts_the_task, setting_an_identity_does_not_block_the_application,
-          a_starting_task_does_not_deadlock_with_a_migration, the_snapshot_gives_way_to_a_migration]
+          a_starting_task_does_not_deadlock_with_a_migration, the_snapshot_gives_way_to_a_migration,
+          a_slice_ends_when_a_migration_waits_for_it]

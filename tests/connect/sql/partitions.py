@@ -8,7 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from harness import wait_for
 from repairs import PARTITIONED, command, expect_copies, expect_warning, stop
 from replicas import REPLICA
-from servers import Postgres
+from servers import Postgres, consume
 from setting import SCHEMALESS, Setting
 from sink import UPSERT
 from surroundings import warnings
@@ -79,6 +79,35 @@ def a_partition_that_has_overtaken_a_new_key_is_repaired(it: Setting) -> None:
         wait_for("no warning", lambda: not warnings(it, "reverted"))
 
 
+def no_record_overtakes_one_under_an_earlier_key(it: Setting) -> None:
+    """The key's schema decides a row's partition, so the copy ended with older values and with deleted rows."""
+    rekey = "ALTER TABLE {{0}} DROP CONSTRAINT {{0}}_pkey, ADD PRIMARY KEY ({})".format
+    migrations = {
+        "defaulted": ["ALTER TABLE {} ALTER id SET DEFAULT 5"],
+        "widened": ["ALTER TABLE {} ALTER id TYPE bigint"],
+        "returned": [rekey("code"), "UPDATE {} SET v = 9", rekey("id")],
+    }
+    query = "SELECT code, v FROM {} ORDER BY code"
+    with Postgres() as source:
+        for table in migrations:
+            source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY, code int NOT NULL, v int);"
+                       f"INSERT INTO {table} SELECT n, n, 0 FROM generate_series(1, 1500) n")
+        it.worker.put("epochs-in", source.capture("epochs") | PARTITIONED)
+
+        for table, statements in migrations.items():
+            wait_for("topic", lambda: it.read(f"epochs.public.{table}"), interval=1)  # noqa: B023
+            for statement in ["UPDATE {} SET v = 1", *statements, "UPDATE {} SET v = 2", "DELETE FROM {} WHERE id < 99"]:
+                source.sql(statement.format(table))
+        wait_for("the repairs", lambda: {f"epochs.public.{table}".encode() for table in migrations}
+                 <= {message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")}, interval=1)
+
+        for table in migrations:
+            it.sink(table, UPSERT | {"topics": f"epochs.public.{table}", "table.name.format": table, "tasks.max": 2})
+        for table in migrations:
+            expect_copies(it, source, query, table, [table])
+        it.worker.call("DELETE", "/connectors/epochs-in")
+
+
 def a_large_value_waits_for_its_old_key(it: Setting) -> None:
     """The insert overtook the last update of the old key, and copied the older value."""
     topic = Topic(it, "drafts")
@@ -147,6 +176,7 @@ def expect_offsets(it: Setting, name: str, total: int) -> None:
 CHECKS = [
     a_migration_waits_for_the_older_records_of_other_partitions,
     a_partition_that_has_overtaken_a_new_key_is_repaired,
+    no_record_overtakes_one_under_an_earlier_key,
     a_large_value_waits_for_its_old_key,
     tasks_that_lag_follow_changes_that_span_partitions,
 ]

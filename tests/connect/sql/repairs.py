@@ -42,7 +42,9 @@ def expect_copies(it: Setting, source: Postgres, query: str, table: str, copies:
 def a_reloaded_row_waits_until_a_truncation_has_freed_its_unique_value(it: Setting) -> None:
     """The task failed at the new row, and so never applied the truncation."""
     table = "CREATE TABLE members (id int PRIMARY KEY, badge int UNIQUE)"
-    it.sql(table)
+    # The sink did not know that an index on an expression is unique.
+    on_expression = f"{table.replace(' UNIQUE', '')}; CREATE UNIQUE INDEX ON members (abs(badge))"
+    it.sql(on_expression if isinstance(it.database, Postgres) else table)
     with Postgres() as source:
         source.sql(f"{table}; INSERT INTO members SELECT n, n FROM generate_series(1, 9) n")
         it.worker.put("members-in", source.capture("club") | PARTITIONED)
@@ -53,6 +55,14 @@ def a_reloaded_row_waits_until_a_truncation_has_freed_its_unique_value(it: Setti
         expect_copies(it, source, query, "members", ["members"])
 
         source.sql("TRUNCATE members; INSERT INTO members SELECT n + 100, n FROM generate_series(1, 9) n")
+        expect_copies(it, source, query, "members", ["members"])
+
+        # A partition that was ahead took a value for good, which an older row of another partition then waited for.
+        stop(it, "members")
+        for first in (200, 300):
+            source.sql(f"DELETE FROM members; INSERT INTO members SELECT n + {first}, n FROM generate_series(1, 9) n")
+        wait_for("the rows", lambda: len(consume(it.broker.bootstrap, "club.public.members")) >= 72, interval=1)
+        command(it, "resume", "members")
         expect_copies(it, source, query, "members", ["members"])
         assert not any(task["failures"] for task in it.worker.status("members")["tasks"])
 

@@ -1,6 +1,7 @@
 //! A task on its own thread.
 
 mod dead_letters;
+mod key_epochs;
 mod notice;
 mod prune;
 mod repairs;

@@ -32,6 +32,12 @@ impl SharedTopics {
         self.shared.contains(topic)
     }
 
+    /// The table of a topic that exactly one has.
+    pub fn only_table(&self, topic: &str) -> Option<&str> {
+        let [table] = &self.tables.get(topic)?[..] else { return None };
+        Some(table)
+    }
+
     /// Fails at a record for such a topic, unless the copies of all its tables `may_differ`.
     pub fn check(&self, records: &[Record], may_differ: impl Fn(&str) -> bool) -> Result<()> {
         for topic in &self.shared {

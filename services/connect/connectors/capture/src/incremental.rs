@@ -14,6 +14,7 @@
 //! Deliberately absent: watermarks that are written to a table, and blocking snapshots.
 
 pub mod condition;
+mod key_epochs;
 mod pace;
 mod policy;
 mod repair;
@@ -34,6 +35,7 @@ use highwater_connect_api::{
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use self::key_epochs::KeyEpochs;
 use self::pace::Pace;
 pub(crate) use self::policy::Policy;
 use self::policy::Usage;
@@ -71,6 +73,7 @@ pub struct Incremental<W> {
     /// The repairs that begin or end in the current batch.
     steps: Vec<Step>,
     shared_topics: SharedTopics,
+    key_epochs: KeyEpochs,
     /// Why the first request, which is a needed repair, cannot be read.
     failure: Option<Failure>,
     chunk_rows: usize,
@@ -159,6 +162,7 @@ impl<W> Incremental<W> {
             pace: Pace::default(),
             steps: Vec::new(),
             shared_topics: SharedTopics::default(),
+            key_epochs: KeyEpochs::load(offsets),
             failure: None,
             chunk_rows: CHUNK_ROWS_FIRST,
             chunk_rows_max: CHUNK_ROWS_MAX.min(common.config.integer("incremental.snapshot.chunk.size")),
@@ -374,10 +378,11 @@ impl Chunk {
     }
 }
 
-/// Returns whether a partition is that of the incremental snapshots or of a repair, and fails if its offset is then invalid.
+/// Returns whether a partition is that of the incremental snapshots, a repair or a key, and fails if its offset is then
+/// invalid.
 pub fn check_offset(common: &Common, partition: &SourcePartition, offset: &Object) -> Result<bool> {
     if *partition != partition_of(common) {
-        return Ok(highwater_connect_api::repair::owns(partition));
+        return Ok(highwater_connect_api::repair::owns(partition) || key_epochs::owns(partition));
     }
     State::parse(offset).map(|_| true)
 }

@@ -103,6 +103,7 @@ impl Capture {
         }
 
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
+        offsets.extend(self.shared.incremental.follow_keys(&mut batch.records));
         offsets.extend(self.shared.incremental.take_offset());
         offsets.extend(self.shared.streamed.take_offsets());
         offsets.extend(self.shared.namesakes.take_offsets());

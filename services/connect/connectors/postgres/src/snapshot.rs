@@ -19,7 +19,7 @@ use bytes::Bytes;
 use highwater_connect_api::{Error, ErrorKind, Result};
 use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
 use highwater_connect_capture::{Batch, StreamedRows, now_ns};
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::chunks::Chunks;
 pub use self::comparisons::{Comparisons, Outcomes};
@@ -50,6 +50,8 @@ const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 /// How often a view is opened again because tables were locked, created or dropped meanwhile.
 const OPEN_ATTEMPTS_MAX: u32 = 200;
 const LOCK_PAUSE: Duration = Duration::from_millis(250);
+/// How often a slice looks for statements that it blocks.
+const WAITERS_INTERVAL: Duration = Duration::from_millis(250);
 const KEY_CHANGED: &str = "a key has changed";
 
 /// One database transaction of the snapshot.
@@ -61,6 +63,8 @@ pub struct Slice {
     tables: VecDeque<Listed>,
     scan: Option<Scan>,
     timer: SliceTimer,
+    /// When it has last looked for statements that it blocks.
+    checked_at: Instant,
     /// Whether the next row is the first of the snapshot.
     is_first: bool,
 }
@@ -123,7 +127,8 @@ impl Slice {
             let time_us = now_ns() / 1000;
             let is_first = progress.cursor().is_none();
             let timer = SliceTimer::default();
-            let mut slice = Self { view, connection, time_us, tables, scan: None, timer, is_first };
+            let mut slice =
+                Self { view, connection, time_us, tables, scan: None, timer, checked_at: Instant::now(), is_first };
             if is_first && shared.streams() && !progress.is_repeat && progress.start.is_none() {
                 slice.note_start(shared, progress).await?;
             }
@@ -177,15 +182,25 @@ impl Slice {
             }
 
             // Without a stream the view has no position, and one slice reads everything.
-            let is_over = self.view.lsn != Lsn(0) && self.timer.is_over(&shared.streamed);
             // A held row is read again by the next slice.
-            if is_over && has_moved_cursor && self.scan.is_some() {
+            let may_end = self.view.lsn != Lsn(0) && has_moved_cursor && self.scan.is_some();
+            if may_end && (self.timer.is_over(&shared.streamed) || self.blocks_migration(shared).await?) {
                 return Ok(Stop::Slice);
             }
         }
 
         progress.advance(&self.view, Cursor::END);
         Ok(Stop::Slice)
+    }
+
+    /// Whether a statement waits for one of the slice's locks. The application's statements queue up behind that one.
+    async fn blocks_migration(&mut self, shared: &Shared) -> Result<bool> {
+        if shared.streamed.is_crowded() || self.checked_at.elapsed() < WAITERS_INTERVAL {
+            return Ok(false);
+        }
+        self.checked_at = Instant::now();
+        let sql = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)) LIMIT 1";
+        Ok(!self.connection.query(sql).await?.is_empty())
     }
 
     /// Prepares the next table that is begun or has a row to send.

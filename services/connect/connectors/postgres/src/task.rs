@@ -260,6 +260,7 @@ impl Capture {
         let repeats = self.shared.settings.snapshot_mode == SnapshotMode::WhenNeeded;
         self.shared.history.report(repeats, &mut self.shared.incremental, &self.shared.context.warnings);
         let mut offsets = self.shared.history.take_offsets();
+        offsets.extend(self.shared.incremental.follow_keys(&mut batch.records));
         if !offsets.is_empty() {
             self.has_gaps_to_check = true;
         }

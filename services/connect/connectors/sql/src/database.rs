@@ -175,6 +175,15 @@ impl Connection {
         }
     }
 
+    /// Whether another row of a table with so many unique keys may be why the latest [`execute`](Self::execute) has
+    /// failed. An upsert on MySQL reports that with the code of an invalid value.
+    pub fn may_have_conflicted(&self, unique_keys: usize) -> bool {
+        match &self.driver {
+            Driver::Postgres(postgres) => postgres.has_conflicted,
+            Driver::MySql(_) => unique_keys > 1,
+        }
+    }
+
     /// Whether the latest [`execute`](Self::execute) has failed on a foreign key.
     pub fn has_violated_foreign_key(&self) -> bool {
         match &self.driver {

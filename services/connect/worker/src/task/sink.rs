@@ -22,6 +22,7 @@ use highwater_connect_api::{
 use highwater_wire::{ErrorCode, Uuid, records};
 
 use super::dead_letters::DeadLetters;
+use super::key_epochs::{Held, KeyEpochs};
 use super::repairs::{Repairs, is_copy};
 use super::rewind::StoredPosition;
 use super::subscription::ReadableTopics;
@@ -47,6 +48,7 @@ struct Reader<'a> {
     pipeline: Pipeline,
     dead_letters: DeadLetters<'a>,
     repairs: Repairs<'a>,
+    key_epochs: KeyEpochs<'a>,
     partitions: BTreeMap<TopicPartition, Partition>,
     batch: SinkBatch,
     /// The consumed records that `batch` covers, including those that were dropped.
@@ -69,6 +71,8 @@ struct Partition {
     is_reset: bool,
     /// The records that the sink has been given, and has neither written nor rejected.
     backlog: Option<Backlog>,
+    /// The offset of the first record that waits for its key epoch.
+    held_from: Option<i64>,
     /// The offset after the last record that was read.
     position: Option<i64>,
     end: Option<i64>,
@@ -126,6 +130,7 @@ async fn start(run: &Run, topics: Topics, fresh_topics: BTreeSet<String>) -> Res
     Ok(Reader {
         run,
         repairs: Repairs::new(run, admin()),
+        key_epochs: KeyEpochs::new(run, admin()),
         session,
         sink,
         pipeline: Pipeline::new(recipe)?,
@@ -150,6 +155,7 @@ impl Reader<'_> {
                 () = host.sleep_until(flush_at) => {
                     self.put().await?;
                     self.flush(Flush::Due).await?;
+                    self.release_held().await?;
                     self.repairs.advance(&mut self.pipeline, &mut *self.sink).await?;
                     flush_at = host.now().mono + FLUSH_INTERVAL;
                 }
@@ -167,6 +173,7 @@ impl Reader<'_> {
                 self.flush(Flush::All).await?;
                 self.sink.close(&partitions);
                 self.repairs.close(&partitions);
+                self.key_epochs.close(&partitions);
                 for partition in &partitions {
                     self.partitions.remove(partition);
                 }
@@ -213,6 +220,7 @@ impl Reader<'_> {
                 epoch: epochs.get(&partition).copied().map(LeaderEpoch),
                 is_reset: false,
                 backlog: None,
+                held_from: None,
                 position: durable,
                 end: None,
                 timestamp: None,
@@ -385,13 +393,37 @@ impl Reader<'_> {
 
     async fn add_records(&mut self, partition: &TopicPartition, records: Vec<records::Record>, end: i64) -> Result<()> {
         let Some(state) = self.partitions.get_mut(partition) else { return Ok(()) };
-        let id = Arc::clone(&state.id);
-        let topic = Arc::clone(&state.topic);
         if let Some(last) = records.last() {
             state.position = Some(last.offset + 1);
             state.end = Some(end);
             state.timestamp = Some(last.timestamp).filter(|timestamp| *timestamp >= 0);
         }
+        self.pass_on(partition, records).await
+    }
+
+    /// Passes on the records whose key epoch is reached, and lets their partitions continue.
+    async fn release_held(&mut self) -> Result<()> {
+        for (partition, Held { records, end }) in self.key_epochs.release().await? {
+            self.pass_on(&partition, records).await?;
+            if let Some(end) = end {
+                self.note_end(&partition, end);
+            }
+            if self.partitions.get(&partition).is_some_and(|state| !state.is_paused()) {
+                self.session.operate(Operation::Resume(vec![partition]));
+            }
+        }
+        self.put().await
+    }
+
+    /// Adds a partition's next records to the batch, up to one that has to wait for its key epoch.
+    async fn pass_on(&mut self, partition: &TopicPartition, mut records: Vec<records::Record>) -> Result<()> {
+        let Some(state) = self.partitions.get_mut(partition) else { return Ok(()) };
+        let id = Arc::clone(&state.id);
+        let topic = Arc::clone(&state.topic);
+        if self.sink.follows_repairs() && self.key_epochs.hold(partition, &mut records) {
+            self.session.operate(Operation::Pause(vec![partition.clone()]));
+        }
+        state.held_from = self.key_epochs.held(partition).map(|held| held.offset());
         self.run.note_topic(&topic);
 
         let is_captured =
@@ -461,6 +493,11 @@ impl Reader<'_> {
     /// Moves past transaction markers and aborted records, so that the group's lag reaches zero.
     fn note_end(&mut self, partition: &TopicPartition, end: i64) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
+        if let Some(held) = self.key_epochs.held(partition) {
+            held.end = Some(end);
+            return;
+        }
+
         // A repair waits for the offsets of all partitions, also of those from which the sink never gets a record.
         let is_unreported = state.end.is_none() && end > 0 && self.sink.follows_repairs();
         if is_unreported || state.position.is_some_and(|position| position < end) {
@@ -533,15 +570,14 @@ impl Reader<'_> {
         let backlogs = self.sink.backlogs();
         self.dead_letters.forget(&backlogs);
 
-        let is_full = |backlog: &Option<Backlog>| backlog.as_ref().is_some_and(|backlog| backlog.is_full);
         for (partition, state) in &mut self.partitions {
-            let backlog = backlogs.iter().find(|backlog| backlog.partition == *partition).cloned();
-            match (is_full(&state.backlog), is_full(&backlog)) {
+            let was_paused = state.is_paused();
+            state.backlog = backlogs.iter().find(|backlog| backlog.partition == *partition).cloned();
+            match (was_paused, state.is_paused()) {
                 (false, true) => self.session.operate(Operation::Pause(vec![partition.clone()])),
                 (true, false) => self.session.operate(Operation::Resume(vec![partition.clone()])),
                 (false, false) | (true, true) => {}
             }
-            state.backlog = backlog;
         }
     }
 
@@ -563,9 +599,13 @@ impl Reader<'_> {
 }
 
 impl Partition {
+    fn is_paused(&self) -> bool {
+        self.held_from.is_some() || self.backlog.as_ref().is_some_and(|backlog| backlog.is_full)
+    }
+
     /// The number of offsets that are unread or in the sink's backlog, if there are any.
     fn lag_records(&self) -> Option<u64> {
-        let next = self.backlog.as_ref().map(|backlog| backlog.offset).or(self.position)?;
+        let next = self.backlog.as_ref().map(|backlog| backlog.offset).or(self.held_from).or(self.position)?;
         u64::try_from(self.end? - next).ok().filter(|count| *count > 0)
     }
 

@@ -47,6 +47,8 @@ pub struct Postgres {
     /// Outside a transaction block, the statements of one request are a transaction of their own.
     pub is_in_transaction: bool,
     pub has_violated_foreign_key: bool,
+    /// By a unique index or an exclusion constraint.
+    pub has_conflicted: bool,
 }
 
 pub type Rows = Pin<Box<SimpleQueryStream>>;
@@ -74,7 +76,8 @@ impl Postgres {
         }
 
         let client = server.connect(access, name, &url.options).await?;
-        let mut session = Self { client, setup, is_in_transaction: false, has_violated_foreign_key: false };
+        let mut session =
+            Self { client, setup, is_in_transaction: false, has_violated_foreign_key: false, has_conflicted: false };
 
         // A pooler accepts a login before it has reached the server.
         tokio::time::timeout(postgres::LOGIN_TIMEOUT, session.execute("SELECT 1"))
@@ -88,6 +91,7 @@ impl Postgres {
         let outcome = self.client.batch_execute(&self.with_setup(statements)).await;
         let state = outcome.as_ref().err().and_then(tokio_postgres::Error::code);
         self.has_violated_foreign_key = state.is_some_and(|state| matches!(state.code(), "23001" | "23503"));
+        self.has_conflicted = state.is_some_and(|state| matches!(state.code(), "23505" | "23P01"));
         outcome.map_err(explain)
     }
 

@@ -215,8 +215,15 @@ fn key<'a>(record: &'a Record, extras: &'a Extras, row: &Fields<'a>, settings: &
     };
 
     let missing = |what: &str| {
-        Error::data(format_args!("the record's {part} has no {what} for the primary key"))
-            .with_remedy("Check pk.mode and pk.fields.")
+        let is_captured = record.headers.iter().any(|header| header.key == repair::COLUMNS_HEADER);
+        let remedy = match is_captured && record.key.is_null() && settings.key_mode == KeyMode::Key {
+            true => {
+                "Its table had no primary key. Once it has one, skip such records, and run `highwater connect snapshot \
+                 SOURCE TABLE --repair`."
+            }
+            false => "Check pk.mode and pk.fields.",
+        };
+        Error::data(format_args!("the record's {part} has no {what} for the primary key")).with_remedy(remedy)
     };
     let find = |name| candidates.iter().copied().rfind(|(own, _)| *own == name).ok_or_else(|| missing(name));
     let key =

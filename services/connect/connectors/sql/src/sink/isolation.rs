@@ -21,8 +21,8 @@ const DEFERRED_MAX: usize = 64;
 pub struct Entry {
     pub write: Write,
     pub origin: Origin,
-    /// Whether a row that another partition or a repair has yet to change could make it fail.
-    pub may_conflict: bool,
+    /// Whether it is a change of a captured table, whose other rows may be outdated in the copy.
+    pub is_captured: bool,
 }
 
 /// An entry that fails now, and may succeed after other writes.
@@ -94,7 +94,7 @@ async fn pass(connection: &mut Connection, entries: &[Entry], positions: Vec<usi
             Ok(()) => connection.execute("RELEASE SAVEPOINT part").await?,
             Err(error) if error.kind == ErrorKind::Data => {
                 if let &[position] = part {
-                    failures.add(entries, position, error, connection.has_violated_foreign_key());
+                    failures.add(entries, position, error, connection);
                 } else {
                     let (first, second) = part.split_at(part.len() / 2);
                     parts.extend([second, first]);
@@ -112,19 +112,21 @@ impl Failures {
         self.refused.is_empty() && self.violations.is_empty()
     }
 
-    fn add(&mut self, entries: &[Entry], position: usize, error: Error, is_foreign_key: bool) {
-        let Entry { write, origin, may_conflict } = &entries[position];
+    fn add(&mut self, entries: &[Entry], position: usize, error: Error, connection: &Connection) {
+        let Entry { write, origin, is_captured } = &entries[position];
         let error = error.about(&write.table.name);
-        if is_foreign_key {
-            // The parent may be gone for good, and the source has then changed or deleted this row too.
+        let is_foreign_key = connection.has_violated_foreign_key();
+        if is_foreign_key || *is_captured && connection.may_have_conflicted(write.table.unique_keys.len()) {
+            // The parent may be gone for good, or a later row may have the unique value. The source has then changed or
+            // deleted this row too.
             if !is_overwritten(entries, position) {
-                let error = error.with_remedy("If the source enforces this foreign key, set foreign.key.checks=false.");
+                let error = error.with_remedy(match is_foreign_key {
+                    true => "If the source enforces this foreign key, set foreign.key.checks=false.",
+                    false => "If a row that the source no longer has is in the way, delete it from the copy.",
+                });
                 self.violations.push(Violation { position, error, is_foreign_key });
                 self.defer(entries, position);
             }
-        } else if *may_conflict {
-            self.violations.push(Violation { position, error, is_foreign_key });
-            self.defer(entries, position);
         } else if self.deferred.contains_key(&origin.partition) {
             // It may have failed only because it has overtaken another, as with a unique value that changes rows.
             self.defer(entries, position);

@@ -380,8 +380,8 @@ impl Writer {
         warn_of_partial_key(record, &change, &write, &self.warnings);
 
         prepared.tables.insert(change.table);
-        let may_conflict = change.lineage.is_some() && write.table.unique_keys.len() > 1;
-        prepared.entries.push(Entry { write, origin: origin(record).clone(), may_conflict });
+        let is_captured = change.lineage.is_some();
+        prepared.entries.push(Entry { write, origin: origin(record).clone(), is_captured });
         Ok(true)
     }
 
@@ -409,7 +409,7 @@ impl Writer {
             return Ok(target);
         }
 
-        // Another partition may be ahead, but the source repairs a table after a new key or name.
+        // Another partition may be ahead, but the source repairs a table after a column has got a new name.
         tables.migrate(connection, settings, change, true).await
     }
 
