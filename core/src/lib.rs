@@ -49,6 +49,7 @@ mod share;
 mod tiering;
 mod timeouts;
 mod unconfirmed;
+pub mod usage;
 
 pub use disk::Disk;
 pub use highwater_base::{ids, limits, planted, time};

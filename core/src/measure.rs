@@ -18,6 +18,7 @@ use crate::ids::{Offset, PartitionId, TopicId};
 use crate::metadata::Image;
 use crate::metadata::racks::Voter;
 use crate::time::Instant;
+use crate::usage::UsageTable;
 
 /// Everything that is measured.
 #[derive(Debug, Default)]
@@ -34,8 +35,14 @@ pub struct Measures {
     pub scrubbed_bytes: u64,
     /// Records that followers have truncated to match their leaders.
     pub truncated_records: u64,
-    /// What clients have written to the topics and read of them here.
-    pub traffic: BTreeMap<TopicId, Traffic>,
+    /// Changes that have removed replicas from the ISRs of the partitions that are led here.
+    pub isr_shrinks: u64,
+    /// Changes that have added replicas to them.
+    pub isr_expands: u64,
+    /// What clients have written to the partitions and read of them here.
+    pub traffic: BTreeMap<PartitionId, Traffic>,
+    /// What each client has used. Only the response to [`Input::TakeUsage`](crate::Input::TakeUsage) has it.
+    pub usage: UsageTable,
     /// The state of the disk.
     pub space: Option<SpaceReport>,
     /// The local replicas.
@@ -119,7 +126,7 @@ pub struct Answered {
     pub slow_after: Option<Duration>,
 }
 
-/// What clients have done with one topic.
+/// What clients have done with a partition or a topic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
     /// Records that were appended.
@@ -145,6 +152,12 @@ pub struct LogMeasures {
     pub high_watermark: Option<Offset>,
     /// Bytes of all batches.
     pub bytes: u64,
+    /// Bytes of the closed segments that compaction has yet to process, if the log is compacted.
+    pub uncompacted_bytes: Option<u64>,
+    /// The number of its open transactions.
+    pub open_transactions: usize,
+    /// Where the oldest of them begins.
+    pub oldest_transaction: Option<Offset>,
 }
 
 /// The metrics of a tiered partition.
@@ -220,9 +233,10 @@ impl Measures {
         self.wal_writes.add(&other.wal_writes);
         self.scrubbed_bytes += other.scrubbed_bytes;
         self.truncated_records += other.truncated_records;
-        for (topic, traffic) in other.traffic {
-            self.traffic.entry(topic).or_default().add(traffic);
-        }
+        self.isr_shrinks += other.isr_shrinks;
+        self.isr_expands += other.isr_expands;
+        self.traffic.append(&mut other.traffic);
+        self.usage.add(&other.usage);
         self.space = self.space.or(other.space);
         self.restore_point_age = self.restore_point_age.or(other.restore_point_age);
         self.logs.append(&mut other.logs);
@@ -233,6 +247,15 @@ impl Measures {
         self.image = self.image.take().or(other.image);
         self.is_lease_expired |= other.is_lease_expired;
         self.voters.append(&mut other.voters);
+    }
+
+    /// The traffic of each topic, summed over its partitions.
+    pub fn traffic_by_topic(&self) -> BTreeMap<TopicId, Traffic> {
+        let mut sums: BTreeMap<TopicId, Traffic> = BTreeMap::new();
+        for (partition, traffic) in &self.traffic {
+            sums.entry(partition.topic).or_default().add(*traffic);
+        }
+        sums
     }
 }
 

@@ -335,6 +335,8 @@ pub type ProduceOutcome = Result<Produced, ProduceRejection>;
 pub struct Produced {
     /// The offset of its first record.
     pub base_offset: Offset,
+    /// The number of records that it has added to the log: none if it is a retry.
+    pub new_records: u64,
     /// The timestamp that the broker gave its records, where the topic says so.
     pub log_append_time: Option<WallMs>,
     /// The first offset that can be read.

@@ -97,6 +97,8 @@ pub enum Input {
     Timeout,
     /// The driver wants [`Outbox::measures`]. Nothing else comes of it.
     Measure,
+    /// The driver wants [`Outbox::measures`] with only the clients' usage since the last time. Sent to data shards only.
+    TakeUsage,
     /// How long a single disk call has blocked a thread of this process; zero once the disk responds again. Sent to the
     /// controller's shard only, several times per broker session timeout.
     DiskWait(Duration),
@@ -164,7 +166,7 @@ pub struct Outbox {
     pub halt: Option<Halt>,
     /// Events for logs and metrics.
     pub events: Vec<Event>,
-    /// One response for each [`Input::Measure`].
+    /// One response for each [`Input::Measure`] and [`Input::TakeUsage`].
     pub measures: Vec<Measures>,
 }
 
@@ -201,6 +203,8 @@ pub struct Reply {
     pub answered: Option<Answered>,
     /// Whether its records go to a follower.
     pub is_for_replica: bool,
+    /// The first error code in it; 0 if it has none.
+    pub error_code: i16,
 }
 
 impl From<Vec<Part>> for Reply {

@@ -377,6 +377,7 @@ impl Machine for Shard {
                 self.gateway.measure(&mut measures);
                 return out.measures.push(measures);
             }
+            Input::TakeUsage => return out.measures.push(self.gateway.take_usage(now.mono)),
             Input::Stop => {
                 self.gateway.handle_stop(now, out);
                 self.data.handle(now, DataInput::Stop, out);

@@ -13,6 +13,7 @@ use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::META_FILE;
 use highwater_core::metadata::Image;
 use highwater_platform::{ClientFile, URL_KEY, property_line};
+use highwater_security::Secret;
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
 use highwater_text::{Comments, properties, text_file};
 use slog::{Logger, info, warn};
@@ -28,12 +29,57 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// The most addresses to which the lists in the file grow.
 const ADDRESSES_MAX: usize = 5;
 
-const USER: &str = "admin";
+/// The name of the admin user.
+pub const USER: &str = "admin";
 const HEADING: &str =
     "# The initial admin user, a super user. For `highwater ... --config FILE` and for Kafka's tools.";
 
+/// What the file says besides the password.
+pub struct Template {
+    bootstrap: Address,
+    https: Option<Address>,
+    mechanism: Mechanism,
+    has_tls: bool,
+    certificate: Option<String>,
+}
+
+impl Template {
+    /// `authority` is the cluster's CA certificate as PEM, and `https` the listener that services join. `None` if no
+    /// listener accepts the user's password.
+    pub fn new(config: &BrokerConfig, authority: Option<&str>, https: Option<Address>) -> Option<Self> {
+        // A stored user would hide the one of that name in a JAAS entry.
+        if config.access.logins.values().any(|login| login.users.contains_key(USER)) {
+            return None;
+        }
+
+        let (listener, mechanism) = password_listener(config)?;
+        let certificate = config.tls.get(&listener.name).and_then(|tls| match tls.keystore {
+            Some(_) => crate::tls::certificate_to_trust(tls),
+            None => authority.map(str::to_owned),
+        });
+        let bootstrap = Address { host: listener.advertised_host.clone(), port: listener.advertised_port };
+        Some(Self { bootstrap, https, mechanism, has_tls: listener.protocol.is_encrypted(), certificate })
+    }
+
+    /// Writes the file with this password.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write(&self, directory: &Path, password: Secret) -> io::Result<()> {
+        let http = self.https.as_ref().map(|address| format!("https://{address}"));
+        let file = ClientFile {
+            bootstrap: &self.bootstrap.to_string(),
+            http: http.as_deref(),
+            login: &Login { mechanism: self.mechanism, user: USER.to_owned(), secret: password, is_token: false },
+            has_tls: self.has_tls,
+            certificates: self.certificate.as_deref(),
+        };
+        write(directory, &format!("{HEADING}\n{}", file.to_text().expose()))
+    }
+}
+
 /// Adds the admin user to the configuration of a node that may bootstrap a cluster, and writes the file if the
-/// directory is new. `authority` is the cluster's CA certificate as PEM, and `https` the listener that services join.
+/// directory is new.
 ///
 /// # Errors
 /// The file cannot be written.
@@ -44,31 +90,17 @@ pub fn prepare(
     https: Option<Address>,
     log: &Logger,
 ) -> io::Result<()> {
-    // A stored user would hide the one of that name in a JAAS entry.
-    if config.access.logins.values().any(|login| login.users.contains_key(USER)) {
+    if !listed::may_bootstrap(config) {
         return Ok(());
     }
+    let Some(template) = Template::new(config, authority, https) else { return Ok(()) };
 
-    let listener = password_listener(config).filter(|_| listed::may_bootstrap(config));
-    let Some((listener, mechanism)) = listener else { return Ok(()) };
     let path = directory.join(FILE);
     let mut nonces = Nonces::new(&highwater_os::seed::<32>()?);
     if !path.exists() && !directory.join(META_FILE).exists() {
-        let certificate = config.tls.get(&listener.name).and_then(|tls| match tls.keystore {
-            Some(_) => crate::tls::certificate_to_trust(tls),
-            None => authority.map(str::to_owned),
-        });
-        let http = https.map(|address| format!("https://{address}"));
-        let file = ClientFile {
-            bootstrap: &Address { host: listener.advertised_host.clone(), port: listener.advertised_port }.to_string(),
-            http: http.as_deref(),
-            login: &Login { mechanism, user: USER.to_owned(), secret: nonces.draw().into(), is_token: false },
-            has_tls: listener.protocol.is_encrypted(),
-            certificates: certificate.as_deref(),
-        };
         // Its metadata will hold credentials.
         fs::set_permissions(directory, Permissions::from_mode(0o700))?;
-        write(directory, &format!("{HEADING}\n{}", file.to_text().expose()))?;
+        template.write(directory, nonces.draw().into())?;
         info!(log, "created the initial admin user; authenticate with --config {}", path.display());
     }
     // After bootstrap, the operator may change or remove the file.

@@ -14,6 +14,7 @@
 mod access;
 mod broker;
 mod changes;
+mod flaws;
 mod journal;
 mod partition;
 mod remote;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 
 pub use access::Access;
 pub use broker::Broker;
+pub use flaws::Flawed;
 use highwater_base::ids::{BrokerId, Offset, PartitionId, PartitionIndex, RaftId, TopicId};
 use highwater_security::acl::Authorizer;
 use journal::{Journal, Touched};
@@ -45,6 +47,7 @@ use crate::config::{
 use crate::leaps::Leaps;
 use crate::remote::{Bucket, LogId, RemoteLog};
 use crate::restore::Restore;
+use crate::rules::Rules;
 
 /// Brokers, topics, partitions and configuration as of one offset of the metadata log.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,6 +65,7 @@ pub struct Image {
     broker_configs: Map<Option<BrokerId>, Arc<Configs>>,
     /// Only the groups with overrides.
     group_configs: Map<Arc<str>, Arc<ConfiguredGroup>>,
+    rules: Rules,
     features: Map<Arc<str>, i32>,
     next_producer_id: i64,
     access: Arc<Access>,
@@ -118,6 +122,7 @@ impl Image {
             collision_keys: Map::new_sync(),
             broker_configs: Map::new_sync(),
             group_configs: Map::new_sync(),
+            rules: Rules::default(),
             features: Map::new_sync(),
             next_producer_id: 0,
             access: Arc::default(),
@@ -288,6 +293,11 @@ impl Image {
         self.group_configs.keys().map(|group| &**group)
     }
 
+    /// The rules for topics.
+    pub fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
     /// The level that a feature was set to.
     pub fn feature(&self, name: &str) -> Option<i32> {
         self.features.get(name).copied()
@@ -346,6 +356,10 @@ impl Image {
         for (group, configured) in &self.group_configs {
             records.extend(config_records(ConfigOwner::Group(group.to_string()), &configured.configs));
         }
+        records.extend(self.rules.iter().map(|rule| {
+            let owner = Some(ConfigOwner::Rules(rule.prefix.to_string()));
+            Record::Config(ConfigRecord { owner, key: rule.key.to_owned(), value: Some(rule.value.to_string()) })
+        }));
 
         for topic in self.topics() {
             records.push(Record::Topic(TopicRecord { topic_id: topic.id.into(), name: topic.name.to_string() }));
@@ -517,6 +531,7 @@ impl Image {
             ConfigOwner::Broker(id) => self.apply_broker_config(Some(BrokerId(*id)), record),
             ConfigOwner::AllBrokers(_) => self.apply_broker_config(None, record),
             ConfigOwner::Group(id) => self.apply_group_config(id, record),
+            ConfigOwner::Rules(prefix) => self.rules.set(prefix, &record.key, record.value.as_deref()),
         }
     }
 

@@ -24,13 +24,14 @@ pub mod remote;
 pub mod replicated;
 pub mod restore;
 mod roster;
+pub mod rules;
 pub mod validation;
 
 pub use coordinators::{coordinator_coverage, coordinator_index, coordinator_partition, coordinator_topics};
 pub use counts::Counts;
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
 use highwater_security::acl::reserved::AUDIT_TOPIC;
-pub use image::{Access, Broker, Image, Partition, ReportedLog, Topic};
+pub use image::{Access, Broker, Flawed, Image, Partition, ReportedLog, Topic};
 pub use keys::{DataKeyRecord, KeysRetiredRecord, TopicKeys};
 pub use memoized::{Checked, Memoized};
 pub use record::Endpoint;

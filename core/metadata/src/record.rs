@@ -318,13 +318,16 @@ pub enum ConfigOwner {
     /// A group, by its id; it need not exist.
     #[prost(string, tag = "6")]
     Group(String),
+    /// The rules for the topics with this prefix.
+    #[prost(string, tag = "7")]
+    Rules(String),
 }
 
 /// One key's value.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ConfigRecord {
     /// The configured resource.
-    #[prost(oneof = "ConfigOwner", tags = "1, 2, 3, 6")]
+    #[prost(oneof = "ConfigOwner", tags = "1, 2, 3, 6, 7")]
     pub owner: Option<ConfigOwner>,
     /// Which key.
     #[prost(string, tag = "4")]

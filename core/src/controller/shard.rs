@@ -549,7 +549,7 @@ impl Machine for ControllerShard {
                 let (cluster, mut local) = self.split();
                 cluster.note_disk_wait(now, &mut local, wait, out)
             }
-            Input::Measure => return out.measures.push(self.measures()),
+            Input::Measure | Input::TakeUsage => return out.measures.push(self.measures()),
             Input::Leave => {
                 self.cluster.leave(now, &self.host);
                 Ok(())

@@ -49,10 +49,31 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
             has_all_lags: sample.has_all_lags,
             coverage: sample.coverage.clone(),
             unmeasured_groups,
+            ..if request.wants_clients { clients(context, sample) } else { ActivitySample::default() }
         }
     };
 
-    DescribeActivityResponse { samples: context.activity.iter().enumerate().map(select).collect() }
+    let skipped = if request.wants_clients { context.activity.len().saturating_sub(1) } else { 0 };
+    DescribeActivityResponse { samples: context.activity.iter().enumerate().skip(skipped).map(select).collect() }
+}
+
+/// A sample with only the clients, partitions and writers that the caller may see.
+fn clients(context: &Context<'_>, sample: &ActivitySample) -> ActivitySample {
+    let sees_all = context.may(Operation::Describe, Resource::CLUSTER);
+    let own_name = context.caller.principal().name().map(|name| &**name);
+
+    let clients = sample.clients.iter().flatten().filter(|client| sees_all || own_name == Some(&client.user));
+    let partitions = sample.partitions.iter().filter(|partition| context.may_describe_topic(&partition.topic));
+    let writers = sample.writers.iter().filter(|writer| match sees_all {
+        true => context.may_describe_topic(&writer.topic),
+        false => context.may(Operation::Read, Resource::topic(&writer.topic)),
+    });
+    ActivitySample {
+        clients: Some(clients.cloned().collect()),
+        partitions: partitions.cloned().collect(),
+        writers: writers.cloned().collect(),
+        ..Default::default()
+    }
 }
 
 impl Context<'_> {

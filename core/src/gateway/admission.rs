@@ -129,7 +129,7 @@ impl Gateway {
         };
         let admitted = decoded.and_then(|(header, request)| {
             check_name(&identity.principal)?;
-            self.authenticator.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
+            self.authenticator.admit(now.mono, id, &header).map_err(CloseReason::Login)?;
             Ok((self.restrict(id, header.api, identity)?, header, request))
         });
         let (identity, RequestHeader { api, version, correlation_id, client_id }, request) = match admitted {
@@ -225,6 +225,23 @@ impl Gateway {
         if let Some(answer) = answer {
             answer.response.set_throttle_time(caller.version, i32::try_from(pause.as_millis()).unwrap_or(i32::MAX));
         }
+        self.throttle_client(now, id, caller, pause, out);
+    }
+
+    /// Mutes a connection, and counts the time towards the usage of its client.
+    pub(super) fn throttle_client(
+        &mut self,
+        now: Instant,
+        id: ConnectionId,
+        caller: &Caller,
+        pause: Duration,
+        out: &mut Outbox,
+    ) {
+        if !pause.is_zero()
+            && let Some(usage) = self.usage.row_of(caller)
+        {
+            usage.note_throttle(now, pause);
+        }
         self.mute(now, id, pause, out);
     }
 
@@ -237,7 +254,7 @@ impl Gateway {
         self.throttle.maybe_share(now.mono, out);
     }
 
-    pub(super) fn mute(&mut self, now: Instant, id: ConnectionId, pause: Duration, out: &mut Outbox) {
+    fn mute(&mut self, now: Instant, id: ConnectionId, pause: Duration, out: &mut Outbox) {
         if !pause.is_zero() {
             self.throttle.muted.set(id, now + pause);
             self.connections.get_mut(&id).expect(CONNECTION_EXISTS).mute(true, out);
@@ -278,6 +295,9 @@ impl Gateway {
 
     /// Closes a connection after its pending responses, and reports the reason.
     pub(super) fn close(&mut self, id: ConnectionId, reason: CloseReason, out: &mut Outbox) {
+        if let CloseReason::Login(failure) = &reason {
+            self.usage.note_failed_login(self.authenticator.client_id(id), failure);
+        }
         out.events.push(match reason.clone() {
             CloseReason::Login(reason) => self.authentication_failed(&self.connections[&id], reason),
             reason => Event::ConnectionClosed { connection: id, reason },

@@ -36,6 +36,11 @@ impl Context<'_> {
                 && planted::is(Bug::AdministratorByName)
     }
 
+    /// Whether a permission on the cluster allows an operation on a resource.
+    pub(super) fn may_by_cluster(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        resource.cluster_alternative(operation).is_some_and(|operation| self.may(operation, Resource::CLUSTER))
+    }
+
     /// Whether the caller may write to any topic at all.
     pub(super) fn may_write_somewhere(&self) -> bool {
         let Some(authorizer) = self.image.authorizer() else { return true };

@@ -40,6 +40,7 @@ use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::{Instant, Now};
 use crate::txn::TxnCall;
 use crate::unconfirmed::UnconfirmedLeaders;
+use crate::usage::UsageTable;
 
 /// Names a request in progress within its gateway.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -220,6 +221,7 @@ impl Answer {
     fn into_reply(self, version: i16, correlation_id: i32) -> Reply {
         let encoded = self.response.encode_frame(version, correlation_id);
         let encoded = encoded.expect("the gateway makes only responses that the version can represent");
+        let error_code = encoded.error_code;
 
         // The encoder leaves a gap for each partition's records, so that they are sent without being copied.
         let mut records = self.records.into_iter();
@@ -240,7 +242,7 @@ impl Answer {
             }
         }
 
-        Reply { is_for_replica: self.is_for_replica, ..parts.into() }
+        Reply { is_for_replica: self.is_for_replica, error_code, ..parts.into() }
     }
 }
 
@@ -268,6 +270,7 @@ pub(super) struct Context<'a> {
     pub(super) suspected: &'a SuspectedBrokers,
     pub(super) unconfirmed: &'a UnconfirmedLeaders,
     pub(super) unconfirmed_elsewhere: &'a BTreeSet<PartitionId>,
+    pub(super) usage: &'a mut UsageTable,
     pub(super) activity: &'a [Arc<ActivitySample>],
     /// What the caller was denied. The gateway takes it when the handler returns.
     pub(super) denials: Denials,
@@ -278,6 +281,11 @@ impl<'a> Context<'a> {
     /// The name of the client's listener, which determines the addresses advertised to it.
     pub(super) fn listener_name(&self) -> &'a str {
         &self.config.listeners[self.caller.listener].name
+    }
+
+    /// Whether this broker reports the problems in the metadata. All brokers know them, so only one does.
+    pub(super) fn reports_for_cluster(&self) -> bool {
+        self.image.brokers().find(|broker| !broker.is_fenced).is_some_and(|broker| broker.id == self.config.node_id)
     }
 
     /// Asks the owner of some partitions. The response comes to this call.

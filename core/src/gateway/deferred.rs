@@ -84,8 +84,8 @@ impl Gateway {
         }
 
         self.deferred.bytes = bytes;
+        self.throttle_client(now.mono, id, &caller, wait.min(DEFERRED_REQUEST_WAIT_MAX), out);
         self.deferred.requests.entry(id).or_default().push((caller, request));
-        self.mute(now.mono, id, wait.min(DEFERRED_REQUEST_WAIT_MAX), out);
     }
 
     /// Serves the deferred requests of a connection that is no longer muted.

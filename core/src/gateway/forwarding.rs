@@ -172,9 +172,12 @@ fn screen(
         }
         Asked::ListPartitionReassignments(_) | Asked::DescribeQuorum(_) => Operation::Describe,
         Asked::AlterClientQuotas(_) => Operation::AlterConfigs,
+        Asked::AlterUserScramCredentials(request) => {
+            request.restores_administrator &= context.caller.is_node();
+            Operation::Alter
+        }
         Asked::CreateAcls(_)
         | Asked::DeleteAcls(_)
-        | Asked::AlterUserScramCredentials(_)
         | Asked::ElectLeaders(_)
         | Asked::AlterPartitionReassignments(_)
         | Asked::UpdateFeatures(_)
@@ -223,7 +226,7 @@ fn withhold<T, E: Into<ApiError>>(
 /// Whether the caller may create a topic, by a permission on the cluster or on this topic.
 pub(super) fn require_creation(context: &mut Context<'_>, name: &str) -> Result<(), ErrorCode> {
     context.protect_audit_topic(Operation::Create, name)?;
-    if context.may(Operation::Create, Resource::CLUSTER) {
+    if context.may_by_cluster(Operation::Create, Resource::topic(name)) {
         Ok(())
     } else {
         context.require(Operation::Create, Resource::topic(name))
@@ -308,7 +311,7 @@ fn check_deletion(
         None => image.topic_by_id(TopicId(wanted.topic_id.0)),
     };
 
-    if !context.may(Operation::Delete, Resource::CLUSTER) {
+    if !context.may_by_cluster(Operation::Delete, Resource::topic(topic.map_or("", |topic| &topic.name))) {
         // The controller may know a topic that this broker does not know yet, and for which no permission was checked.
         if let Some(name) = &wanted.name {
             context.require(Operation::Describe, Resource::topic(name))?;

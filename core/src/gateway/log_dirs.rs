@@ -13,8 +13,8 @@ use highwater_wire::describe_log_dirs::{
 };
 
 use super::call::{Context, Outcome};
-use super::controller_port;
 use super::share::letters;
+use super::{access, controller_port, rules};
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::ids::{PartitionId, ShardId};
 use crate::message::PartitionRequest;
@@ -112,10 +112,21 @@ impl LogDirsCall {
             allocated_bytes: self.space.and_then(|report| report.allocated).map_or(-1, bytes),
             is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
             remote: self.remote,
-            warnings: [controller_port::warnings(context), letters::warnings(context, self.blocked_letters)].concat(),
+            warnings: warnings(context, self.blocked_letters),
             is_ahead_of_cluster: !is_upgrade_complete(context.image),
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }
     }
+}
+
+/// What `cluster health` shows for this broker.
+fn warnings(context: &Context<'_>, blocked_letters: BTreeMap<String, String>) -> Vec<String> {
+    let mut warnings = controller_port::warnings(context);
+    warnings.extend(letters::warnings(context, blocked_letters));
+    if context.reports_for_cluster() {
+        warnings.extend(access::warnings(context));
+        warnings.extend(rules::warning(context));
+    }
+    warnings
 }

@@ -50,6 +50,7 @@ mod produce;
 mod producer_ids;
 mod repeated;
 mod restore_point;
+mod rules;
 mod share;
 mod stale_image;
 mod suspected_brokers;
@@ -57,6 +58,7 @@ mod throttle;
 mod timing;
 mod topics;
 mod transactions;
+mod usage;
 mod validation;
 mod waiting;
 mod work;
@@ -101,6 +103,7 @@ use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 use crate::txn::TxnResponse;
 use crate::unconfirmed::UnconfirmedLeaders;
+use crate::usage::UsageTable;
 
 /// The connections of one shard and the requests in progress on them.
 pub struct Gateway {
@@ -135,6 +138,7 @@ pub struct Gateway {
     unconfirmed_elsewhere: Arc<BTreeSet<PartitionId>>,
     is_lease_expired: bool,
     requests: RequestTimes,
+    usage: UsageTable,
     activity: Vec<Arc<ActivitySample>>,
     /// Bytes of all unanswered requests.
     bytes_in_progress: usize,
@@ -203,6 +207,7 @@ impl Gateway {
             unconfirmed_elsewhere: Arc::default(),
             is_lease_expired: false,
             requests: RequestTimes::default(),
+            usage: UsageTable::default(),
             activity: Vec::new(),
             bytes_in_progress: 0,
             orphan_bytes: 0,
@@ -487,6 +492,7 @@ impl Gateway {
             self.bytes_in_progress -= connection.as_ref().map_or(0, |connection| connection.bytes_in_progress());
             self.backpressure.close(id);
             if let Some((reason, connection)) = self.authenticator.unacknowledged_failure(id).zip(connection) {
+                self.usage.note_failed_login(self.authenticator.client_id(id), &reason);
                 out.events.push(self.authentication_failed(&connection, reason));
             }
             self.authenticator.close(id);
@@ -602,6 +608,7 @@ impl Gateway {
         // This response may unblock later ones, so more bytes than its own request's can be freed.
         let before = connection.bytes_in_progress();
         let (reply, closing) = outcome.into_reply(caller);
+        self.usage.note_request(caller, reply.as_ref());
         connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);
         self.bytes_in_progress -= before - connection.bytes_in_progress();
 
@@ -634,6 +641,7 @@ impl Gateway {
             suspected: &self.suspected,
             unconfirmed: &self.unconfirmed,
             unconfirmed_elsewhere: &self.unconfirmed_elsewhere,
+            usage: &mut self.usage,
             activity: &self.activity,
             denials: Denials::default(),
             out,

@@ -278,8 +278,9 @@ impl ProduceCall {
     }
 
     /// The outcome of a complete request. With `acks=0` a failure closes the connection, the only way to signal it.
-    pub(super) fn end(self, context: &Context<'_>) -> Completion {
+    pub(super) fn end(self, context: &mut Context<'_>) -> Completion {
         let outcomes = self.gather.finish();
+        note_written(context, &self.named, &outcomes);
         let latency = latency_breakdown(context, &outcomes);
         let throttle_time = outcomes.iter().flatten().map(|batch| batch.throttle_time).max().unwrap_or_default();
         let complete = |outcome| Completion { outcome, throttle_time, latency, sole_owner: self.sole_owner };
@@ -326,6 +327,18 @@ fn apply_verdict(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Ver
     let Some(rejection) = validation::rejection(verdict, batch) else { return true };
     gather.set(index, Err(rejection));
     false
+}
+
+/// Counts the appended records towards the usage of the client.
+fn note_written(context: &mut Context<'_>, named: &[(TopicRef, Vec<i32>)], outcomes: &[ProduceOutcome]) {
+    let Some(usage) = context.usage.row_of(context.caller) else { return };
+    let mut outcomes = outcomes.iter();
+    for (topic, partitions) in named {
+        let records = outcomes.by_ref().take(partitions.len()).flatten().map(|batch| batch.new_records).sum();
+        if let Some(id) = topic.id(context.image).filter(|_| records > 0) {
+            usage.note_written(id, records);
+        }
+    }
 }
 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.

@@ -18,6 +18,11 @@ impl Gateway {
         measures.requests.clone_from(&self.requests);
     }
 
+    /// Takes what the clients have used since the last time.
+    pub fn take_usage(&mut self, now: Instant) -> Measures {
+        Measures { usage: self.usage.take(now), ..Measures::default() }
+    }
+
     /// Counts a request that is answered now, and reports it if it was slow. Returns what the driver times its response
     /// by.
     pub(super) fn note_time(

@@ -31,6 +31,14 @@ impl TopicRef {
         }
     }
 
+    /// The topic's id, unless it is named and does not exist.
+    pub(super) fn id(&self, image: &Image) -> Option<TopicId> {
+        match self {
+            Self::Name(name) => image.topic(name).map(|topic| topic.id),
+            Self::Id(id) => Some(*id),
+        }
+    }
+
     /// The two fields of the response, one of which is empty.
     pub(super) fn into_wire(self) -> (String, Uuid) {
         match self {

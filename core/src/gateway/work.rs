@@ -108,6 +108,7 @@ impl Work {
             AnyRequest::ExplainAccess(request) => return Err(access::explain(context, &request).into()),
             AnyRequest::CheckAccess(request) => return Err(access::check(context, &request).into()),
             AnyRequest::ReportAudit(request) => return Err(access::report(context, request).into()),
+            AnyRequest::DescribeTopicRules(request) => return Err(super::rules::describe(context, &request).into()),
             AnyRequest::DescribeActivity(request) => return Err(activity::describe(context, &request).into()),
             AnyRequest::DescribeUserScramCredentials(request) => {
                 return Err(access::describe_users(context, &request).into());

@@ -53,6 +53,9 @@ impl Partitions {
                 .filter(|leader| leader.is_caught_up())
                 .map(Leader::high_watermark),
             bytes: replica.log.size_bytes(),
+            uncompacted_bytes: replica.log.uncompacted_bytes(),
+            open_transactions: replica.log.open_transaction_count(),
+            oldest_transaction: replica.log.oldest_transaction().map(|(_, start)| start),
         };
 
         let count = |is: fn(&Replica) -> bool| self.replicas.iter().filter(|(_, replica)| is(replica)).count();
@@ -66,6 +69,8 @@ impl Partitions {
             gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),
             truncated_records: self.replicas.truncated_records,
+            isr_shrinks: self.replicas.isr_shrinks,
+            isr_expands: self.replicas.isr_expands,
             syncs: self.replicas.syncs.latencies().clone(),
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),

@@ -658,8 +658,10 @@ fn others(state: &PartitionState, me: BrokerId) -> impl Iterator<Item = (BrokerI
 }
 
 fn produced(now: Instant, appended: &Appended, throttle_time: Duration) -> Produced {
+    let records = appended.last_offset.0.abs_diff(appended.base_offset.0) + 1;
     Produced {
         base_offset: appended.base_offset,
+        new_records: if appended.duplicate { 0 } else { records },
         log_append_time: appended.log_append_time.map(WallMs),
         log_start_offset: appended.log_start_offset,
         taken_at: now,

@@ -12,7 +12,7 @@ use crate::disk::Disk;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::{Purpose, SpaceReport};
 use crate::event::Event;
-use crate::ids::{JobId, Offset, PartitionId, TopicId};
+use crate::ids::{JobId, Offset, PartitionId};
 use crate::leaps::Leaps;
 use crate::log::{DeleteRecordsError, TimestampAnswer};
 use crate::outbox::{Job, Outbox};
@@ -66,7 +66,7 @@ pub(crate) trait LocalReplicas {
     ) -> io::Result<Result<TimestampAnswer, Miss>>;
 
     /// Counts bytes that were sent to a consumer, for the metrics.
-    fn count_bytes_out(&mut self, topic: TopicId, bytes: u64);
+    fn count_bytes_out(&mut self, id: PartitionId, bytes: u64);
 
     /// A leader's log, for a state machine's append. [`Self::begin_commit`] must follow if that succeeds.
     fn leader_log(&mut self, id: PartitionId) -> LeaderLog<'_>;
@@ -171,8 +171,8 @@ impl LocalReplicas for Partitions {
         replica.find_timestamp(now, &self.replicas.disk, &mut self.replicas.cache, timestamp)
     }
 
-    fn count_bytes_out(&mut self, topic: TopicId, bytes: u64) {
-        self.traffic.entry(topic).or_default().bytes_out += bytes;
+    fn count_bytes_out(&mut self, id: PartitionId, bytes: u64) {
+        self.traffic.entry(id).or_default().bytes_out += bytes;
     }
 
     fn leader_log(&mut self, id: PartitionId) -> LeaderLog<'_> {

@@ -79,7 +79,7 @@ use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::{SpaceConfig, SpaceLevel};
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
-use crate::ids::{BrokerId, JobId, PartitionId, ShardId, TopicId};
+use crate::ids::{BrokerId, JobId, PartitionId, ShardId};
 use crate::limits;
 use crate::measure::Traffic;
 use crate::message::ShardMessage;
@@ -147,7 +147,7 @@ pub struct Partitions {
     jobs: JobIds,
     /// The measured level of free space that the controller's shard knows of.
     reported_space: SpaceLevel,
-    traffic: BTreeMap<TopicId, Traffic>,
+    traffic: BTreeMap<PartitionId, Traffic>,
 }
 
 /// Issues the ids of a shard's background jobs.

@@ -48,6 +48,10 @@ pub(super) struct Replicas {
     pub(super) full_peers: Vec<BrokerId>,
     /// How many offsets followers have truncated to match their leaders.
     pub(super) truncated_records: u64,
+    /// How often the ISR of a leader has lost members.
+    pub(super) isr_shrinks: u64,
+    /// How often it has gained members.
+    pub(super) isr_expands: u64,
     /// Whether the next sync must release the space that logs have beyond their records.
     is_release_due: bool,
     /// The source of the first serial number for each encrypted log.
@@ -70,6 +74,8 @@ impl Replicas {
             damage_changed: BTreeSet::new(),
             full_peers: Vec::new(),
             truncated_records: 0,
+            isr_shrinks: 0,
+            isr_expands: 0,
             is_release_due: false,
             serials,
             shortage: None,

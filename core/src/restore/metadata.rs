@@ -136,7 +136,7 @@ impl<'a> Rebuild<'a> {
             // The throttles of a reassignment would slow the new replicas down.
             ConfigOwner::Topic(_) if old.key.ends_with(".replication.throttled.replicas") => return None,
             ConfigOwner::Topic(id) => ConfigOwner::Topic(self.id(id)),
-            owner @ (ConfigOwner::AllBrokers(_) | ConfigOwner::Group(_)) => owner,
+            owner @ (ConfigOwner::AllBrokers(_) | ConfigOwner::Group(_) | ConfigOwner::Rules(_)) => owner,
         };
         Some(ConfigRecord { owner: Some(owner), ..old })
     }

@@ -223,7 +223,7 @@ impl SharePartitions {
                 continue;
             }
             if still_leads(host, id, check) {
-                host.replicas.count_bytes_out(id.0.topic, acquired.bytes().unsigned_abs());
+                host.replicas.count_bytes_out(id.0, acquired.bytes().unsigned_abs());
                 rows.push((id.0, Ok(acquired)));
             } else {
                 self.touch(id).queue.give_back(host.now.mono, &fetch.request.member.id, &acquired.ranges);

@@ -333,6 +333,12 @@ pub const QUOTAS_MAX: usize = 100_000;
 /// Quota accounts that one shard tracks. Clients choose their ids, so the number is otherwise unbounded.
 pub const QUOTA_ACCOUNTS_MAX: usize = 100_000;
 
+/// The default replication factor, if there are enough brokers.
+pub const SAFE_REPLICATION_FACTOR: usize = 3;
+
+/// Rules for topics in a cluster: one for each prefix and key.
+pub const TOPIC_RULES_MAX: usize = 10_000;
+
 /// Bytes of the requests on one shard that wait for a quota. Beyond that, a connection that would wait is closed.
 pub const DEFERRED_REQUEST_BYTES_MAX: usize = 64 * 1024 * 1024;
 

@@ -7,9 +7,11 @@
 
 pub mod acl;
 pub mod encryption;
+mod flaw;
 mod principal;
 pub mod sasl;
 mod secret;
 
+pub use flaw::Flaw;
 pub use principal::Principal;
 pub use secret::{HIDDEN, Secret};

@@ -19,6 +19,9 @@ impl Principal {
     /// The principal type of users, which Kafka writes in front of the name.
     pub const USER_TYPE: &str = "User";
 
+    /// The user name of an unauthenticated client.
+    pub const ANONYMOUS: &str = "ANONYMOUS";
+
     /// The user of this name.
     pub fn user(name: &str) -> Self {
         Self::User(name.into())
@@ -36,7 +39,7 @@ impl Principal {
 
     /// The principal of an unauthenticated client.
     pub fn anonymous() -> Self {
-        Self::user("ANONYMOUS")
+        Self::user(Self::ANONYMOUS)
     }
 
     /// Reads `User:NAME`.

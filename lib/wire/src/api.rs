@@ -116,6 +116,7 @@ macro_rules! with_apis {
             IdentifyBroker = 10018, identify_broker, IdentifyBrokerRequest, IdentifyBrokerResponse, Clients -> Broker;
             ListShareProgress = 10019, list_share_progress, ListShareProgressRequest, ListShareProgressResponse, Brokers -> Broker;
             StartSharePartitions = 10020, start_share_partitions, StartSharePartitionsRequest, StartSharePartitionsResponse, Brokers -> Broker;
+            DescribeTopicRules = 10021, describe_topic_rules, DescribeTopicRulesRequest, DescribeTopicRulesResponse, Clients -> Broker;
         }
     };
 }
@@ -160,6 +161,7 @@ impl ApiKey {
                 | Self::ShareGroupDescribe
                 | Self::DescribeShareGroupOffsets
                 | Self::DescribeActivity
+                | Self::DescribeTopicRules
                 | Self::DescribeBacklog
                 | Self::ListShareProgress
         )

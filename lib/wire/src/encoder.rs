@@ -51,6 +51,7 @@ pub enum EncodeErrorKind {
 pub struct Encoder {
     bytes: Vec<u8>,
     gaps: Vec<Gap>,
+    error_code: i16,
     version: i16,
     flexible: bool,
 }
@@ -71,6 +72,8 @@ pub struct Encoded {
     pub bytes: Bytes,
     /// Where the caller's bytes belong, by ascending `at`.
     pub gaps: Vec<Gap>,
+    /// The first error code in the message, at any depth; 0 if it has none.
+    pub error_code: i16,
 }
 
 /// A run of an [`Encoded`].
@@ -91,7 +94,8 @@ impl Default for Encoder {
 impl Encoder {
     /// An empty encoder, at version 0 and not flexible.
     pub fn new() -> Self {
-        Self { bytes: Vec::with_capacity(FIRST_RESERVE_BYTES), gaps: Vec::new(), version: 0, flexible: false }
+        let bytes = Vec::with_capacity(FIRST_RESERVE_BYTES);
+        Self { bytes, gaps: Vec::new(), error_code: 0, version: 0, flexible: false }
     }
 
     /// The version of the message that is being written.
@@ -106,7 +110,7 @@ impl Encoder {
 
     /// What was written.
     pub fn finish(self) -> Encoded {
-        Encoded { bytes: self.bytes.into(), gaps: self.gaps }
+        Encoded { bytes: self.bytes.into(), gaps: self.gaps, error_code: self.error_code }
     }
 
     /// Sets what the fields that follow are written in.
@@ -202,6 +206,15 @@ impl Encoder {
     #[inline]
     pub fn field<T: Field>(&mut self, name: &'static str, value: &T) -> Result<(), EncodeError> {
         value.encode(self).map_err(|error| error.in_field(name))
+    }
+
+    /// Writes an error code, and remembers the first that is not 0.
+    #[inline]
+    pub fn error_code_field(&mut self, code: i16) {
+        if code != 0 && self.error_code == 0 {
+            self.error_code = code;
+        }
+        self.put(&code.to_be_bytes());
     }
 
     /// Writes a field that may be null in some versions only.
@@ -322,7 +335,7 @@ impl Encoded {
 
     /// Bytes and gaps in the order in which they must be sent.
     pub fn into_pieces(self) -> impl Iterator<Item = Piece> {
-        let Self { mut bytes, gaps } = self;
+        let Self { mut bytes, gaps, .. } = self;
         let mut taken = 0;
         let mut pieces = Vec::with_capacity(2 * gaps.len() + 1);
         for gap in gaps {

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
 use highwater_program::terminal::table::{Table, print_line};
-use highwater_security::Principal;
 use highwater_security::acl::{
     AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, reserved,
 };
+use highwater_security::{Flaw, Principal};
 use highwater_wire::ExplainAccessRequest;
 use highwater_wire::create_acls::AclCreation;
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsMatchingAcl};
@@ -27,7 +27,7 @@ pub enum Command {
     #[command(after_help = "Example: highwater acl create --principal alice --operation Read --topic orders")]
     Create {
         /// The principal: NAME or User:NAME; * matches every user.
-        #[arg(long, value_parser = parse_principal)]
+        #[arg(long, value_parser = parse_new_principal)]
         principal: String,
         /// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs, ... or All.
         #[arg(long, required = true, value_delimiter = ',', value_name = "OPERATION,...")]
@@ -37,9 +37,9 @@ pub enum Command {
         /// Match resource names as prefixes.
         #[arg(long)]
         prefix: bool,
-        /// Apply the ACLs only to clients at this IP address.
+        /// Apply the ACLs only to clients at this IP address, or in this subnet, such as 10.0.0.0/8.
         #[arg(long, value_name = "IP")]
-        host: Option<IpAddr>,
+        host: Option<String>,
         /// Create Deny ACLs, which take precedence over Allow ACLs.
         #[arg(long)]
         deny: bool,
@@ -115,7 +115,7 @@ pub struct Filter {
     /// Only ACLs for this operation.
     #[arg(long)]
     operation: Option<Operation>,
-    /// Only ACLs for this host: an IP address or *.
+    /// Only ACLs for this host: an IP address, a subnet or *.
     #[arg(long)]
     host: Option<String>,
     /// Only ACLs with this permission: Allow or Deny.
@@ -134,7 +134,7 @@ pub async fn run(command: Command) -> Result<(), CliError> {
             let rule = AclCreation {
                 resource_pattern_type: pattern_type(prefix).code(),
                 principal,
-                host: host.map_or_else(|| WILDCARD.to_owned(), |host| host.to_string()),
+                host: host.map_or_else(|| WILDCARD.to_owned(), canonical),
                 permission_type: if deny { Permission::Deny } else { Permission::Allow }.code(),
                 ..Default::default()
             };
@@ -178,7 +178,12 @@ async fn create(
             ..rule.clone()
         })
     });
-    let response = options.session().call(Target::Any, admin::acls::create(creations.collect())).await?;
+    let creations: Vec<_> = creations.collect();
+    if let Some(flaw) = creations.iter().find_map(admin::acls::flaw_of) {
+        return Err(usage(format!("the ACL would not match: {flaw}")));
+    }
+
+    let response = options.session().call(Target::Any, admin::acls::create(creations)).await?;
     response.results.iter().try_for_each(|result| check("create the ACL", result.error_code, &result.error_message))
 }
 
@@ -294,6 +299,11 @@ impl Filter {
     }
 }
 
+/// An address in its usual spelling, so that `acl delete` finds it; any other text as it is.
+fn canonical(host: String) -> String {
+    host.parse::<IpAddr>().map_or(host, |address| address.to_string())
+}
+
 fn pattern_type(is_prefix: bool) -> PatternType {
     if is_prefix { PatternType::Prefixed } else { PatternType::Literal }
 }
@@ -301,6 +311,15 @@ fn pattern_type(is_prefix: bool) -> PatternType {
 fn parse_principal(text: &str) -> Result<String, String> {
     let principal = Principal::parse(text).unwrap_or_else(|| Principal::user(text));
     if principal == Principal::user("") { Err("the name is empty".to_owned()) } else { Ok(principal.to_string()) }
+}
+
+/// A name with another type, such as `Group:analysts`, would otherwise be taken for that of a user.
+fn parse_new_principal(text: &str) -> Result<String, String> {
+    let kind = text.split_once(':').map(|(kind, _)| kind).filter(|kind| kind.chars().all(char::is_alphabetic));
+    match kind {
+        None | Some(Principal::USER_TYPE) => parse_principal(text),
+        Some(_) => Err(format!("{}; for a user with this name, write User:{text}", Flaw::PrincipalType)),
+    }
 }
 
 /// The topic name that stands for a connector or a query in ACLs.

@@ -95,6 +95,13 @@ async fn drain(options: &ClientOptions, broker: i32, undo: bool, no_wait: bool) 
         // The controller starts every reassignment that it can. A broker's metadata may lag behind the end of the last.
         idle_polls = if is_idle(&mut session).await { idle_polls + 1 } else { 0 };
         let remaining = count_remaining(&mut session, broker, idle_polls > 1).await?;
+
+        // The only report must say whether the replicas are stuck, which takes a second poll.
+        if no_wait && idle_polls == 1 && remaining.replicas > 0 {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            continue;
+        }
+
         if shown != Some(remaining) {
             show(options, remaining)?;
             shown = Some(remaining);
@@ -116,12 +123,11 @@ async fn count_remaining(session: &mut Session, broker: i32, is_idle: bool) -> R
     let request = admin::topics::describe_all();
     let metadata = session.call(Target::Any, request).await?;
     let mut remaining = Remaining { broker, replicas: 0, leaders: 0, stuck: 0 };
-    let others = metadata.brokers.iter().filter(|other| other.node_id != broker).count();
     for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
         let is_replica = partition.replica_nodes.contains(&broker);
         remaining.replicas += usize::from(is_replica);
         remaining.leaders += usize::from(partition.leader_id == broker);
-        remaining.stuck += usize::from(is_replica && (is_idle || partition.replica_nodes.len() > others));
+        remaining.stuck += usize::from(is_replica && is_idle);
     }
     Ok(remaining)
 }

@@ -37,6 +37,11 @@ pub struct ChangedRow<'a> {
 }
 
 impl Changes {
+    /// Sets some keys, and deletes others.
+    pub fn new(config: Vec<(String, String)>, delete_config: Vec<String>) -> Self {
+        Self { config, delete_config }
+    }
+
     /// Whether there is nothing to change.
     pub fn is_empty(&self) -> bool {
         self.config.is_empty() && self.delete_config.is_empty()

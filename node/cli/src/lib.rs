@@ -36,12 +36,14 @@ pub mod quorum;
 mod quota;
 mod reassignment;
 mod registry;
+mod rule;
 mod schema;
 mod size;
 mod status;
 mod streams;
 mod timestamp;
 mod token;
+mod top;
 mod topic;
 mod transaction;
 mod user;
@@ -62,6 +64,7 @@ pub use self::schema::codec::SchemaCodec;
 pub use self::size::format_size;
 pub use self::timestamp::format_timestamp;
 pub use self::topic::metadata as topic_metadata;
+pub use self::user::RESTORE_ADMIN_FILE;
 
 /// The subcommands that are clients of a cluster.
 #[derive(Debug, Subcommand)]
@@ -105,6 +108,12 @@ pub enum Command {
     /// Manage quotas for users, client ids and IP addresses.
     #[command(subcommand)]
     Quota(quota::Command),
+    /// Set rules for topics, and list the topics that break them.
+    #[command(subcommand)]
+    Rule(rule::Command),
+    /// Show the busiest clients, topics and partitions, and the clients that are throttled or fail.
+    #[command(after_help = "Example: highwater top --limit 5")]
+    Top(top::Args),
     /// Configure, drain and unregister brokers.
     #[command(subcommand)]
     Broker(broker::Command),
@@ -133,6 +142,8 @@ pub fn run(command: Command) -> Exit {
         Command::Audit(args) => wait_for(audit::run(args)),
         Command::Token(command) => wait_for(token::run(command)),
         Command::Quota(command) => wait_for(quota::run(command)),
+        Command::Rule(command) => wait_for(rule::run(command)),
+        Command::Top(args) => wait_for(top::run(args)),
         Command::Broker(command) => wait_for(broker::run(command)),
         Command::Reassignment(command) => wait_for(reassignment::run(command)),
         Command::Feature(command) => wait_for(feature::run(command)),

@@ -4,12 +4,13 @@ use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
 use highwater_metadata::quota::{Entity, QuotaKind};
 use highwater_program::terminal::table::Table;
+use highwater_security::Flaw;
 use highwater_wire::alter_client_quotas::OpData;
 use serde_json::json;
 
 use super::error::{CliError, check};
 use super::json;
-use super::options::{ClientOptions, parse_pair};
+use super::options::{ClientOptions, parse_pair, usage};
 
 /// The name of the default entity.
 const DEFAULT: &str = "<default>";
@@ -70,6 +71,9 @@ pub async fn run(command: Command) -> Result<(), CliError> {
     };
     match command {
         Command::Set { quotas, target, client } => {
+            if let Some(flaw) = target.user.as_deref().and_then(Flaw::of_user) {
+                return Err(usage(format!("the quota would not match: {flaw}")));
+            }
             alter(&client, target, quotas.into_iter().map(|(kind, rate)| op(kind, Some(rate))).collect()).await
         }
         Command::List { client } => list(&client).await,

@@ -14,10 +14,12 @@ use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic}
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
+use super::admin::Samples;
 use super::configs::{self, ChangedRow, Changes, Configured, configured};
 use super::error::{CliError, error_of};
 use super::offsets::offsets;
 use super::options::{ClientOptions, parse_pair, usage};
+use super::size::format_size;
 use super::transaction::{OpenTransaction, open_transactions};
 use super::{delete_records, election, json};
 
@@ -216,11 +218,16 @@ struct ListRow<'a> {
     partitions: usize,
     replication_factor: usize,
     internal: bool,
+    /// Of all replicas.
+    bytes: Option<u64>,
 }
 
 async fn list_topics(options: &ClientOptions, internal: bool) -> Result<(), CliError> {
     let topics = metadata(&mut options.session(), None).await?;
-    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICATION", "ID"]);
+    let samples = Samples::for_list(options).await;
+    let sizes = samples.topic_sizes();
+
+    let mut table = Table::new(&["TOPIC", "PARTITIONS", "REPLICATION", "ID", "SIZE"]);
     for topic in topics.iter().filter(|topic| internal || !topic.is_internal) {
         let row = ListRow {
             topic: topic.name.as_deref().unwrap_or_default(),
@@ -228,6 +235,7 @@ async fn list_topics(options: &ClientOptions, internal: bool) -> Result<(), CliE
             partitions: topic.partitions.len(),
             replication_factor: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
             internal: topic.is_internal,
+            bytes: topic.name.as_deref().and_then(|name| sizes.get(name)).copied(),
         };
         if options.json {
             json::print(&row)?;
@@ -237,6 +245,7 @@ async fn list_topics(options: &ClientOptions, internal: bool) -> Result<(), CliE
                 row.partitions.to_string(),
                 row.replication_factor.to_string(),
                 row.id,
+                row.bytes.map_or("-".to_owned(), format_size),
             ]);
         }
     }

@@ -1,21 +1,23 @@
-//! `user create|list|delete`.
+//! `user create|list|delete|restore-admin`.
 
 mod client_file;
+mod restore;
 
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
 use highwater_program::terminal::table::{Table, print_line};
-use highwater_security::Secret;
 use highwater_security::acl::AclFilter;
 use highwater_security::sasl::{Hash, Mechanism, Nonces};
+use highwater_security::{Flaw, Secret};
 use highwater_text::{Comments, text_file};
 use highwater_wire::delete_acls::DeleteAclsFilter;
 use highwater_wire::describe_user_scram_credentials::DescribeUserScramCredentialsResult;
 use highwater_wire::{AlterUserScramCredentialsRequest, ErrorCode};
 use serde_json::json;
 
+pub use self::restore::RESTORE_ADMIN_FILE;
 use super::error::{CliError, check};
 use super::json;
 use super::options::{ClientOptions, usage};
@@ -31,6 +33,7 @@ pub enum Command {
     #[command(after_help = "Example: highwater user create alice --password-file alice.password")]
     Create {
         /// The user name.
+        #[arg(value_parser = parse_name)]
         name: String,
         /// Read the password from the first line of this file; - is standard input.
         #[arg(long, value_name = "FILE")]
@@ -56,6 +59,14 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
+    /// Give the super user admin a new password without the old one, and write it to admin.properties in the data
+    /// directory. Run it on the machine of a running broker.
+    #[command(after_help = "Example: highwater user restore-admin --data /var/lib/highwater")]
+    RestoreAdmin {
+        /// The broker's data directory.
+        #[arg(long, value_name = "DIR", default_value = "highwater-data")]
+        data: PathBuf,
+    },
 }
 
 /// Runs a subcommand.
@@ -66,7 +77,12 @@ pub async fn run(command: Command) -> Result<(), CliError> {
         }
         Command::List { client } => list(&client).await,
         Command::Delete { name, client } => delete(&client, &name).await,
+        Command::RestoreAdmin { data } => restore::run(&data).await,
     }
+}
+
+fn parse_name(name: &str) -> Result<String, Flaw> {
+    Flaw::of_user(name).map_or_else(|| Ok(name.to_owned()), Err)
 }
 
 async fn create(

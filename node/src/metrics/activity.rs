@@ -1,4 +1,5 @@
-//! Samples rates, latencies and lags for the console, and hands them to the shards, which serve DescribeActivity.
+//! Samples rates, latencies and lags for the console and `highwater top`, and hands them to the shards, which serve
+//! DescribeActivity.
 //!
 //! Samples are taken at multiples of the interval by the wall clock, so that those of several brokers can be summed.
 //! Only the newest has every topic and group, which bounds the memory. They do not outlast the process.
@@ -10,17 +11,22 @@ use std::time::Duration;
 use highwater_client::Clock;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_core::Input;
-use highwater_core::ids::{Offset, TopicId};
+use highwater_core::ids::{Offset, PartitionId, TopicId};
 use highwater_core::measure::{Gauge, Histogram, Measures, Traffic};
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, coordinator_coverage};
 use highwater_wire::ApiKey;
-use highwater_wire::describe_activity::{ActivitySample, BrokerActivity, GroupActivity, LagActivity, TopicActivity};
+use highwater_wire::describe_activity::{
+    ActivitySample, BrokerActivity, GroupActivity, LagActivity, PartitionActivity, TopicActivity,
+};
 use highwater_wire::list_groups::Coverage;
+use slog::{Logger, info};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::clients::{Clients, Totals};
 use super::lag::{Lag, LagMeter, Lags, Leaders};
-use super::measure;
 use super::shares::{ShareLag, ShareLags};
+use super::{collect, measure};
 use crate::shard::{InboxSender, Message};
 
 const INTERVAL_MS: i64 = 5000;
@@ -30,11 +36,14 @@ const SAMPLES_MAX: usize = 360;
 const ROWS_MAX: usize = 100;
 /// The most lags in such a sample. A group has one for each of its topics.
 const LAGS_MAX: usize = 500;
+/// The most clients of one interval whose throttling is logged.
+const LOGGED_THROTTLES_MAX: usize = 5;
 
 /// The counters at the last sample.
 #[derive(Default)]
 struct Counters {
     traffic: BTreeMap<TopicId, Traffic>,
+    partitions: BTreeMap<PartitionId, Traffic>,
     produce: Histogram,
     positions: Positions,
 }
@@ -48,11 +57,28 @@ struct Sampler {
     clock: Clock,
     counters: Counters,
     taken_at: Instant,
+    clients: Clients,
+    totals: watch::Sender<Totals>,
+    log: Logger,
 }
 
 /// `shards` begin with the controller's.
-pub(super) async fn record(shards: Vec<InboxSender>, meter: LagMeter, clock: Clock) {
-    let mut sampler = Sampler { meter, clock, counters: Counters::default(), taken_at: Instant::now() };
+pub(super) async fn record(
+    shards: Vec<InboxSender>,
+    meter: LagMeter,
+    clock: Clock,
+    totals: watch::Sender<Totals>,
+    log: Logger,
+) {
+    let mut sampler = Sampler {
+        meter,
+        clock,
+        counters: Counters::default(),
+        taken_at: Instant::now(),
+        clients: Clients::default(),
+        totals,
+        log,
+    };
     let mut samples: VecDeque<Arc<ActivitySample>> = VecDeque::new();
     loop {
         let Some(sample) = sampler.next(&shards).await else { continue };
@@ -86,6 +112,7 @@ impl Sampler {
             return None;
         }
         let seconds = std::mem::replace(&mut self.taken_at, Instant::now()).elapsed().as_secs_f64();
+        self.count_clients(&shards[1..]).await?;
 
         let Lags { known: mut lags, mut unknown } = self.meter.measure(&measures, self.clock.now().wall.0).await;
         let share_lags = ShareLags::read(&shards[1..], &measures, self.clock.now().wall.0).await;
@@ -110,7 +137,19 @@ impl Sampler {
             lags: self.counters.lags(positions, image, &lags, seconds),
             coverage: Some(coordinator_coverage(image, OFFSETS_TOPIC, &measures.group_partitions)),
             unmeasured_groups: unmeasured.into_iter().collect(),
+            clients: Some(self.clients.activity(seconds)),
+            partitions: self.counters.partitions(&measures, image, seconds),
+            writers: self.clients.writers(image, seconds),
         })
+    }
+
+    async fn count_clients(&mut self, data_shards: &[InboxSender]) -> Option<()> {
+        let usage = collect(data_shards, || Input::TakeUsage).await.ok()?.usage;
+        for name in self.clients.advance(usage).iter().take(LOGGED_THROTTLES_MAX) {
+            info!(self.log, "a client is throttled"; "user" => ?name.user, "client_id" => ?name.client_id);
+        }
+        self.totals.send_replace(self.clients.totals().clone());
+        Some(())
     }
 }
 
@@ -142,7 +181,7 @@ impl Counters {
             topic.bytes += signed(log.bytes);
             topic.offsets += log.high_watermark.map_or(0, |end| (end.0 - log.start.0).max(0));
         }
-        let before = std::mem::replace(&mut self.traffic, measures.traffic.clone());
+        let before = std::mem::replace(&mut self.traffic, measures.traffic_by_topic());
         let complete = |(id, topic): (TopicId, TopicActivity)| {
             let rate = |count: fn(&Traffic) -> u64| {
                 self.traffic.get(&id).map_or(0, count).saturating_sub(before.get(&id).map_or(0, count)) as f64 / seconds
@@ -156,6 +195,30 @@ impl Counters {
             })
         };
         topics.into_iter().filter_map(complete).collect()
+    }
+
+    /// The busiest partitions.
+    fn partitions(&mut self, measures: &Measures, image: &Image, seconds: f64) -> Vec<PartitionActivity> {
+        let before = std::mem::replace(&mut self.partitions, measures.traffic.clone());
+        let changed = measures.traffic.iter().filter(|(id, traffic)| before.get(id) != Some(traffic));
+        let row = |(id, traffic): (&PartitionId, &Traffic)| {
+            let rate = |count: fn(&Traffic) -> u64| {
+                count(traffic).saturating_sub(before.get(id).map_or(0, count)) as f64 / seconds
+            };
+            Some(PartitionActivity {
+                topic: image.topic_by_id(id.topic)?.name.to_string(),
+                partition: id.index.0,
+                records_in_rate: rate(|it| it.records_in),
+                bytes_in_rate: rate(|it| it.bytes_in),
+                bytes_out_rate: rate(|it| it.bytes_out),
+            })
+        };
+
+        let mut rows: Vec<_> = changed.filter_map(row).collect();
+        let bytes = |row: &PartitionActivity| row.bytes_in_rate + row.bytes_out_rate;
+        rows.sort_by(|left, right| bytes(right).total_cmp(&bytes(left)));
+        rows.truncate(ROWS_MAX);
+        rows
     }
 
     fn lags(&mut self, positions: Positions, image: &Image, lags: &[Lag], seconds: f64) -> Vec<LagActivity> {
@@ -221,6 +284,7 @@ fn abridge(sample: &ActivitySample) -> ActivitySample {
         lags,
         coverage,
         unmeasured_groups,
+        ..Default::default()
     }
 }
 

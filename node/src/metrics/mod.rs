@@ -6,9 +6,12 @@
 //! Deliberately absent: TLS and authentication. The listener is on loopback by default.
 
 mod activity;
+mod clients;
 mod http;
 mod in_sync;
 mod lag;
+mod open_transactions;
+mod process;
 mod series;
 mod shares;
 pub mod table;
@@ -21,18 +24,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use highwater_client::Clock;
+use highwater_core::Input;
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::{Gauge, Measures};
 use highwater_http::Response;
 use highwater_object_store::Store;
 use highwater_rest::Rejections;
 use slog::{Logger, info, warn};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use self::clients::Totals;
 use self::http::{Endpoints, error, text};
 use self::in_sync::InSync;
 use self::lag::{LagMeter, Leaders};
+use self::open_transactions::OpenTransactions;
 use self::shares::{ShareLags, ShareTotals};
 use self::table::Scrape;
 use crate::audit::AuditLog;
@@ -41,6 +47,7 @@ use crate::host;
 use crate::listeners;
 use crate::shard::{Dialer, InboxSender, Message};
 use crate::signing_keys::Issuers;
+use crate::tls::Tls;
 
 /// How long the shards may take to report their counters.
 const SHARDS_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -65,7 +72,7 @@ pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, 
     }
 }
 
-/// Starts serving the metrics listener if the broker has one, and sampling for the console if that is enabled.
+/// Starts sampling for the console and `highwater top`, and serving the metrics listener if the broker has one.
 ///
 /// # Errors
 /// A thread cannot be spawned.
@@ -78,15 +85,7 @@ pub fn serve(
     audit: AuditLog,
     dialer: Dialer,
 ) -> io::Result<()> {
-    if setup.config.http.console.is_some() {
-        let config = Arc::clone(&setup.config);
-        let dialer = dialer.clone();
-        let (shards, clock) = (shards.to_vec(), setup.clock);
-        host::start_thread("activity", move || {
-            let lags = LagMeter::new(Leaders::new(config, dialer, &shards[1..]));
-            activity::record(shards, lags, clock)
-        })?;
-    }
+    let clients = start_sampling(setup, shards.to_vec(), dialer.clone())?;
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
     info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);
@@ -94,6 +93,7 @@ pub fn serve(
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
     let clock = setup.clock;
     let store = setup.store.clone();
+    let tls = setup.tls.clone();
     host::start_thread("metrics", move || {
         let lags = LagMeter::new(Leaders::new(config, dialer, &shards[1..]));
         let broker = Observed {
@@ -105,6 +105,9 @@ pub fn serve(
             store,
             lags,
             share_totals: RefCell::default(),
+            clients,
+            open_transactions: RefCell::default(),
+            tls,
             clock,
             in_sync: InSync::default(),
             warn_at: Cell::default(),
@@ -112,6 +115,19 @@ pub fn serve(
         };
         Endpoints(broker).serve(listener, log)
     })
+}
+
+/// Returns the clients' counters, which each sample updates.
+fn start_sampling(setup: &Setup, shards: Vec<InboxSender>, dialer: Dialer) -> io::Result<watch::Receiver<Totals>> {
+    let (totals, clients) = watch::channel(Totals::new());
+    let config = Arc::clone(&setup.config);
+    let clock = setup.clock;
+    let log = setup.log.clone();
+    host::start_thread("activity", move || {
+        let lags = LagMeter::new(Leaders::new(config, dialer, &shards[1..]));
+        activity::record(shards, lags, clock, totals, log)
+    })?;
+    Ok(clients)
 }
 
 /// The broker, as this thread sees it.
@@ -125,6 +141,9 @@ struct Observed {
     store: Store,
     lags: LagMeter,
     share_totals: RefCell<ShareTotals>,
+    clients: watch::Receiver<Totals>,
+    open_transactions: RefCell<OpenTransactions>,
+    tls: Tls,
     clock: Clock,
     in_sync: InSync,
     /// When to warn next, while the broker is not in sync.
@@ -189,6 +208,7 @@ impl Observed {
         let measures = measure(&self.shards).await?;
         // Before any wait, so that concurrent scrapes add their counters in order.
         self.share_totals.borrow_mut().advance(&measures.shares);
+        let transaction_ages = self.open_transactions.borrow_mut().advance(Instant::now(), &measures.logs);
         let lags = self.lags.measure(&measures, self.clock.now().wall.0).await;
         let share_lags = ShareLags::read(&self.shards[1..], &measures, self.clock.now().wall.0).await;
         Ok(table::render(&Scrape {
@@ -196,6 +216,9 @@ impl Observed {
             lags: &lags.of_whole_topics(),
             share_lags: &share_lags.of_whole_topics(),
             share_totals: &self.share_totals.borrow(),
+            clients: &self.clients.borrow(),
+            transaction_ages: &transaction_ages,
+            tls: &self.tls,
             rest_rejections: &self.rest_rejections,
             audit: &self.audit,
             store: &self.store,
@@ -206,9 +229,14 @@ impl Observed {
 
 /// The sum of these shards' counters.
 async fn measure(shards: &[InboxSender]) -> Result<Measures, &'static str> {
+    collect(shards, || Input::Measure).await
+}
+
+/// The sum of these shards' responses to an input.
+async fn collect(shards: &[InboxSender], input: fn() -> Input) -> Result<Measures, &'static str> {
     let ask = |shard: &InboxSender| {
         let (asker, response) = oneshot::channel();
-        shard.send(Message::Measure(asker));
+        shard.send(Message::Measure(input(), asker));
         response
     };
     let deadline = Instant::now() + SHARDS_WAIT_MAX;

@@ -4,21 +4,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::time::Duration;
 
+use highwater_client_machine::admin::error_of;
 use highwater_client_machine::admin::share_groups::Backlog;
 use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, ProduceLatency, ShareCounters, ShareMeasures, Traffic};
 use highwater_core::metadata::Image;
 use highwater_core::metadata::racks::{RackRisks, Subject};
+use highwater_core::usage::Usage;
 use highwater_http::prometheus::{Family, Kind};
 use highwater_object_store::Store;
 use highwater_rest::Rejections;
 
+use super::clients::Totals;
 use super::lag::Lag;
+use super::process;
 use super::series::Series;
 use super::shares::{ShareLag, ShareTotals};
 use crate::audit::AuditLog;
+use crate::tls::Tls;
 
 /// One row of the table.
 pub struct Metric {
@@ -53,6 +59,9 @@ pub(super) struct Scrape<'a> {
     pub(super) lags: &'a [Lag],
     pub(super) share_lags: &'a [ShareLag],
     pub(super) share_totals: &'a ShareTotals,
+    pub(super) clients: &'a Totals,
+    pub(super) transaction_ages: &'a BTreeMap<TopicId, Duration>,
+    pub(super) tls: &'a Tls,
     pub(super) rest_rejections: &'a Rejections,
     pub(super) audit: &'a AuditLog,
     pub(super) store: &'a Store,
@@ -96,6 +105,77 @@ pub const METRICS: &[Metric] = &[
     counter("kafka_network_requestmetrics_requests_total", &["request"], "Requests completed.", |it, out| {
         let by_api = it.measures.requests.by_api.iter();
         by_api.for_each(|(api, times)| out.put(&[api.name()], times.counts.iter().sum::<u64>()));
+    }),
+    counter("highwater_client_requests_total", CLIENT, "Requests of a client.", |scrape, out| {
+        scrape.clients(out, |usage| usage.requests as f64);
+    }),
+    counter("highwater_client_received_bytes_total", CLIENT, "Bytes of a client's requests.", |scrape, out| {
+        scrape.clients(out, |usage| usage.bytes_in as f64);
+    }),
+    counter("highwater_client_sent_bytes_total", CLIENT, "Bytes of the responses to a client.", |scrape, out| {
+        scrape.clients(out, |usage| usage.bytes_out as f64);
+    }),
+    counter(
+        "highwater_client_throttled_seconds_total",
+        CLIENT,
+        "Time for which a quota or backpressure has muted at least one connection of a client.",
+        |scrape, out| scrape.clients(out, |usage| usage.throttled.as_secs_f64()),
+    )
+    .alerts(
+        "ClientThrottled",
+        "rate($[5m]) > 0.5",
+        "15m",
+        "{{ $labels.instance }} throttles client {{ $labels.client_id }} of user {{ $labels.user }} for most of the \
+         time. Slow the client down, or raise its quota.",
+    ),
+    counter(
+        "highwater_client_errors_total",
+        &["user", "client_id", "error"],
+        "Responses to a client that have an error, by the first error in each.",
+        |scrape, out| {
+            for (name, usage) in scrape.clients {
+                for (code, count) in &usage.errors {
+                    let error = error_of(*code).map_or("UNKNOWN", |error| error.name());
+                    out.put(&[&name.user, &name.client_id, error], count);
+                }
+            }
+        },
+    ),
+    counter(
+        "highwater_client_failed_logins_total",
+        CLIENT,
+        "Failed authentications on Kafka listeners. The user is `(unknown)` unless it exists and its password was wrong.",
+        |scrape, out| scrape.clients(out, |usage| usage.failed_logins as f64),
+    )
+    .alerts(
+        "LoginsFail",
+        "rate($[5m]) > 0",
+        "15m",
+        "Client {{ $labels.client_id }} keeps failing to authenticate as {{ $labels.user }} on {{ $labels.instance }}. \
+         Search the log for 'authentication failed'.",
+    ),
+    gauge(
+        "highwater_certificate_expiry_seconds",
+        &["listener"],
+        "Time until the certificate in a listener's keystore expires.",
+        |scrape, out| {
+            for (listener, seconds) in scrape.tls.seconds_until_expiry() {
+                out.put(&[listener], seconds);
+            }
+        },
+    )
+    .alerts(
+        "CertificateExpiresSoon",
+        "$ < 7 * 86400",
+        "1h",
+        "The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires in \
+         {{ $value | humanizeDuration }}. Replace its keystore; the broker reloads it.",
+    ),
+    counter("process_cpu_seconds_total", &[], "CPU time of the process.", |_, out| out.put(&[], process::cpu_seconds())),
+    gauge("process_resident_memory_bytes", &[], "Resident memory of the process, on Linux.", |_, out| {
+        if let Some(bytes) = process::resident_bytes() {
+            out.put(&[], bytes);
+        }
     }),
     times(
         "highwater_request_seconds",
@@ -262,6 +342,24 @@ pub const METRICS: &[Metric] = &[
         "1m",
         "{{ $labels.instance }} leads {{ $value }} partitions that reject writes with acks=all: too few replicas \
          are in sync. Restart the brokers that are down.",
+    ),
+    counter(
+        "kafka_server_replicamanager_isrshrinks_total",
+        &[],
+        "Changes that have removed replicas from the ISR of a partition that this broker leads.",
+        |scrape, out| out.put(&[], scrape.measures.isr_shrinks),
+    )
+    .alerts(
+        "IsrFlaps",
+        "rate($[10m]) > 0",
+        "30m",
+        "Followers keep dropping out of the ISRs that {{ $labels.instance }} leads. Check their disks and the network.",
+    ),
+    counter(
+        "kafka_server_replicamanager_isrexpands_total",
+        &[],
+        "Changes that have added replicas to such an ISR.",
+        |scrape, out| out.put(&[], scrape.measures.isr_expands),
     ),
     gauge(
         "highwater_unconfirmed_leaders",
@@ -452,11 +550,46 @@ pub const METRICS: &[Metric] = &[
         "highwater_topic_size_bytes",
         &["topic"],
         "Size of a topic's replicas on this broker, in bytes.",
-        |it, out| {
-            let mut sizes: BTreeMap<TopicId, u64> = BTreeMap::new();
-            it.measures.logs.iter().for_each(|log| *sizes.entry(log.partition.topic).or_default() += log.bytes);
-            sizes.into_iter().for_each(|(topic, bytes)| it.of_topic(out, &[], topic, bytes));
+        |scrape, out| scrape.logs_by_topic(out, |log| Some(log.bytes)),
+    ),
+    gauge(
+        "highwater_compaction_backlog_bytes",
+        &["topic"],
+        "Bytes in the closed segments of a compacted topic that no compaction has processed, on this broker.",
+        |scrape, out| scrape.logs_by_topic(out, |log| log.uncompacted_bytes),
+    )
+    .alerts(
+        "CompactionIsBehind",
+        "$ > 4e9 and $ > 0.75 * highwater_topic_size_bytes",
+        "1h",
+        "Most of topic {{ $labels.topic }} on {{ $labels.instance }} is not compacted. Look for an open transaction, and \
+         check min.compaction.lag.ms and the broker's log.",
+    ),
+    gauge(
+        "highwater_open_transactions",
+        &["topic"],
+        "Open transactions in the partitions that this broker leads. One counts in each of its partitions.",
+        |scrape, out| {
+            let open = |log: &LogMeasures| log.high_watermark.and(log.oldest_transaction).map(|_| log.open_transactions as u64);
+            scrape.logs_by_topic(out, open);
         },
+    ),
+    gauge(
+        "highwater_oldest_open_transaction_seconds",
+        &["topic"],
+        "Time since a scrape first saw the oldest of them. Consumers with `read_committed` wait for it.",
+        |scrape, out| {
+            for (topic, age) in scrape.transaction_ages {
+                scrape.of_topic(out, &[], *topic, age.as_secs());
+            }
+        },
+    )
+    .alerts(
+        "TransactionStaysOpen",
+        "$ > 1200",
+        "1m",
+        "A transaction in topic {{ $labels.topic }} has been open for {{ $value | humanizeDuration }}, and blocks its \
+         consumers. Run 'highwater transaction list'.",
     ),
     gauge(
         "highwater_group_members",
@@ -712,6 +845,7 @@ pub const METRICS: &[Metric] = &[
     ),
 ];
 
+const CLIENT: &[&str] = &["user", "client_id"];
 const PARTITION: &[&str] = &["topic", "partition"];
 const GROUP_AND_TOPIC: &[&str] = &["group", "topic"];
 const GROUP_AND_PARTITION: &[&str] = &["group", "topic", "partition"];
@@ -790,7 +924,29 @@ impl Scrape<'_> {
     }
 
     fn traffic(&self, out: &mut Series<'_>, count: fn(&Traffic) -> u64) {
-        self.measures.traffic.iter().for_each(|(topic, traffic)| self.of_topic(out, &[], *topic, count(traffic)));
+        for (topic, traffic) in self.measures.traffic_by_topic() {
+            self.of_topic(out, &[], topic, count(&traffic));
+        }
+    }
+
+    /// A counter has no series while it is 0, which most are for most clients.
+    fn clients(&self, out: &mut Series<'_>, count: fn(&Usage) -> f64) {
+        for (name, usage) in self.clients.iter().filter(|(_, usage)| count(usage) > 0.0) {
+            out.put(&[&name.user, &name.client_id], count(usage));
+        }
+    }
+
+    /// The sum for each topic that has a sample.
+    fn logs_by_topic(&self, out: &mut Series<'_>, sample: fn(&LogMeasures) -> Option<u64>) {
+        let mut sums: BTreeMap<TopicId, u64> = BTreeMap::new();
+        for log in &self.measures.logs {
+            if let Some(count) = sample(log) {
+                *sums.entry(log.partition.topic).or_default() += count;
+            }
+        }
+        for (topic, sum) in sums {
+            self.of_topic(out, &[], topic, sum);
+        }
     }
 
     fn logs<T: Display>(&self, out: &mut Series<'_>, sample: fn(&LogMeasures) -> T) {

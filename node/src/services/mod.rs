@@ -11,6 +11,7 @@ mod oidc;
 mod platform;
 mod registry;
 mod rest;
+mod restore_administrator;
 mod upstream;
 
 use std::convert::Infallible;
@@ -38,6 +39,7 @@ use self::oidc::SignIn;
 use self::platform::{Directory, PlatformApi};
 use self::registry::RegistryHandle;
 use self::rest::ProxyHost;
+use crate::administrator::Template;
 use crate::audit::AuditLog;
 use crate::broker::Setup;
 use crate::disk::Descriptors;
@@ -118,6 +120,10 @@ pub fn serve(
 
     let audit = audit.journal.clone();
     tokio::task::spawn_local(audit.clone().keep_summing());
+    let authority = files.authority_certificate().map_err(io::Error::other)?;
+    if let Some(template) = Template::new(&config, authority.as_deref(), https.clone()) {
+        restore_administrator::start(host.clone(), template, setup.root.clone(), log.clone())?;
+    }
     if config.has_audit_topic() {
         audit_topic::start(host.clone(), audit.clone())?;
     }

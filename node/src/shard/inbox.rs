@@ -33,8 +33,8 @@ pub enum Message {
     HandedOver(Box<HandedOver>),
     /// A connection from a service in this process, and where its responses go.
     OpenedInProcess(ConnectionId, UnboundedSender<Delivery>),
-    /// A request for the machine's counters.
-    Measure(oneshot::Sender<Measures>),
+    /// A request for the machine's counters: [`Input::Measure`] or [`Input::TakeUsage`].
+    Measure(Input, oneshot::Sender<Measures>),
 }
 
 /// A connection on its way from the acceptor to its shard.

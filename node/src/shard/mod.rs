@@ -255,9 +255,9 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
                 Message::Accepted(accepted) => self.connections.open(accepted),
                 Message::HandedOver(connection) => self.connections.adopt(*connection),
                 Message::OpenedInProcess(id, replies) => self.batch.push(self.in_process.open(id, replies)),
-                Message::Measure(asker) => {
+                Message::Measure(input, asker) => {
                     self.measuring.push_back(asker);
-                    self.batch.push(Input::Measure);
+                    self.batch.push(input);
                 }
             }
         }

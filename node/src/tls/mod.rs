@@ -36,6 +36,8 @@ pub struct Tls {
     listeners: Arc<[Option<ListenerTls>]>,
     connector: Connector,
     replication_connector: Connector,
+    /// When the certificate in each listener's keystore expires, by the listener's name.
+    expiries: BTreeMap<String, Current<i64>>,
 }
 
 /// The TLS of one listener.
@@ -99,6 +101,11 @@ impl Tls {
         self.listeners.get(listener)?.as_ref()
     }
 
+    /// The listeners with a keystore, and the time until their certificates expire.
+    pub fn seconds_until_expiry(&self) -> impl Iterator<Item = (&str, i64)> {
+        self.expiries.iter().map(|(listener, not_after)| (listener.as_str(), *not_after.read() - fitness::now()))
+    }
+
     /// The connector for connections to other nodes.
     pub fn connector(&self) -> &Connector {
         &self.connector
@@ -146,6 +153,7 @@ impl Tls {
             None => {
                 let source = Source::open(broker, name, files, watch.log())?;
                 let opened = (source.server(), source.revocations(), source.connector(), None);
+                self.expiries.extend(source.not_after().map(|not_after| (name.to_owned(), not_after)));
                 watch.keep(source);
                 opened
             }

@@ -34,6 +34,8 @@ pub(super) struct Source {
     trusts: Arc<CurrentTrusts>,
     own: CertifiedKey,
     shown: Summary,
+    /// The end of its validity, for the metrics.
+    not_after: Current<i64>,
     /// When the certificate in the keystore becomes valid, if it is not in use for that reason.
     valid_at: Option<i64>,
     /// The files as they were before they were last read.
@@ -95,6 +97,7 @@ impl Source {
             client: client.map(Current::new),
             trusts: Arc::new(CurrentTrusts(Current::new(trusts))),
             shown: summary(&own),
+            not_after: Current::new(summary(&own).not_after),
             own,
             valid_at: None,
             seen: read.clone(),
@@ -108,6 +111,11 @@ impl Source {
     /// The listener's TLS configuration.
     pub fn server(&self) -> Current<ServerConfig> {
         self.server.clone()
+    }
+
+    /// When the certificate in use expires, in seconds since 1970. `None` if the node renews it by itself.
+    pub fn not_after(&self) -> Option<Current<i64>> {
+        matches!(self.spec.origin, Origin::Keystore(_)).then(|| self.not_after.clone())
     }
 
     /// The connector for other nodes, if they use this listener.
@@ -170,6 +178,7 @@ impl Source {
             Err(reason) => return error!(self.log, "{}", KEPT; "reason" => reason),
         }
         let shown = &self.shown;
+        self.not_after.replace(shown.not_after);
         info!(self.log, "new certificates are in use"; "subject" => &shown.subject, "until" => shown.valid_until());
     }
 

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use highwater_core::config::AUTHORIZER;
 use highwater_tests::client::Client;
 use highwater_wire::SaslHandshakeRequest;
+use highwater_wire::create_acls::{AclCreation, CreateAclsRequest};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::json;
 use tempfile::TempDir;
@@ -115,7 +116,108 @@ fn a_released_cluster_keeps_its_administrator_with_its_token_and_its_users() {
     fixture.ok("data/admin-token.properties", "topic create b");
     fixture.ok("data/alice.properties", "topic create alice.c");
     fixture.refused("data/alice.properties", "topic create d", "TOPIC_AUTHORIZATION_FAILED");
-    assert!(fixture.ok("admin", "acl why --principal admin --operation read --topic a").contains("name is denied"));
+    assert!(fixture.ok("admin", "acl why --principal admin --operation read --topic a").contains("its password"));
+}
+
+/// Such a denial was stored and listed, and matched no client.
+#[test]
+fn an_acl_on_a_subnet_applies_to_its_addresses() {
+    let fixture = Secured::start(&[]);
+    fixture.add_user("alice");
+    fixture.ok("admin", "topic create orders");
+    fixture.ok("admin", "acl create --principal alice --operation write --topic orders --host 127.0.0.0/8");
+    fixture.ok("admin", "acl create --principal alice --operation write --topic orders --host 10.0.0.0/8 --deny");
+    fixture.ok("alice", "produce orders");
+
+    fixture.ok("admin", "acl create --principal alice --operation write --topic orders --host 127.0.0.0/24 --deny");
+    fixture.refused("alice", "produce orders", "TOPIC_AUTHORIZATION_FAILED");
+}
+
+#[test]
+fn what_would_never_match_is_rejected_and_health_names_what_kafka_s_api_has_stored() {
+    let fixture = Secured::start(&[]);
+    for (line, reason) in [
+        ("acl create --principal anna --operation all --topic shop-ord* --deny", "use a prefix"),
+        ("acl create --principal user:anna --operation all --topic t", "User:NAME"),
+        ("acl create --principal Group:analysts --operation all --topic t", "User:NAME"),
+        ("acl create --principal anna --operation all --topic t --host localhost", "a host is an IP address"),
+        ("acl create --principal anna --operation all --topic t --host 10.0.0.0/33", "a host is an IP address"),
+        ("user create User:bob", "does not include"),
+        ("user create carl\t", "white space"),
+        ("quota set producer_byte_rate=1 --user User:ann", "does not include"),
+    ] {
+        let done = fixture.run("admin", line, "");
+        assert!(done.code == 2 && done.stderr.contains(reason), "{line}: {done:?}");
+    }
+    assert_eq!(fixture.ok("admin", "acl list --json"), "");
+
+    let plain = tempfile::tempdir().unwrap();
+    let authorizer = format!("authorizer.class.name={AUTHORIZER}");
+    let broker = Broker::start_with(plain.path(), &["--set", &authorizer, "--set", "super.users=User:ANONYMOUS"]);
+    let denial = AclCreation {
+        resource_type: 2,
+        resource_name: "shop-ord*".to_owned(),
+        resource_pattern_type: 3,
+        principal: "User:anna".to_owned(),
+        host: "*".to_owned(),
+        operation: 2,
+        permission_type: 2,
+    };
+    let request = CreateAclsRequest { creations: vec![denial] };
+    assert_eq!(Client::connect(broker.address()).unwrap().ask(&request, 3).unwrap().results[0].error_code, 0);
+
+    let run = |line: &str| {
+        let mut command = highwater();
+        command.args(line.split(' ')).args(["--bootstrap", &broker.address().to_string()]);
+        finish(command, "")
+    };
+    let health = run("cluster health --strict");
+    assert!(health.code == 1 && health.stdout.contains(r#""shop-ord*" looks like a mistake"#), "{health:?}");
+    assert_eq!(run("acl delete --topic shop-ord*").code, 0);
+    assert_eq!(run("cluster health --strict").code, 0);
+}
+
+#[test]
+fn the_last_administrator_stays_and_the_node_restores_a_lost_password() {
+    let fixture = Secured::start(&[]);
+    let restore = || {
+        let mut command = highwater();
+        command.args(["user", "restore-admin", "--data"]).arg(fixture.root.path().join("data"));
+        let done = finish(command, "");
+        assert_eq!(done.code, 0, "{done:?}");
+    };
+    fixture.refused("admin", "user delete admin", "nobody could administer");
+
+    // The ACLs of a user that does not exist are of no use.
+    fixture.ok("admin", "acl create --principal ops --operation all --cluster");
+    fixture.refused("admin", "user delete admin", "nobody could administer");
+
+    restore();
+    fixture.refused("admin", "user list", "Authentication failed");
+    fs::copy(fixture.root.path().join("data/admin.properties"), fixture.root.path().join("admin")).unwrap();
+    fixture.add_user("ops");
+    fixture.ok("ops", "user delete admin");
+    for line in
+        ["user delete ops", "acl delete --principal ops", "acl create --principal * --operation all --cluster --deny"]
+    {
+        fixture.refused("ops", line, "nobody could administer");
+    }
+
+    restore();
+    fixture.ok("data/admin.properties", "topic create needs-a-super-user");
+}
+
+#[test]
+fn an_explanation_includes_what_a_permission_on_the_cluster_allows() {
+    let fixture = Secured::start(&[]);
+    fixture.add_user("alice");
+    fixture.ok("admin", "acl create --principal alice --operation create,alterconfigs --cluster");
+    fixture.ok("alice", "topic create orders");
+
+    for question in ["--operation create --topic orders", "--operation alter --connector export"] {
+        assert!(fixture.ok("admin", &format!("acl why --principal alice {question}")).contains("Cluster"));
+    }
+    fixture.refused("admin", "acl why --principal bob --operation alter --query Q", "its owner needs no ACL");
 }
 
 #[test]

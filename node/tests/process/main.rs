@@ -35,5 +35,6 @@ mod share_groups;
 mod shell;
 mod tiered;
 mod tls;
+mod top;
 mod transactions;
 mod validation;

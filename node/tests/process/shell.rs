@@ -89,7 +89,8 @@ impl Machine for Echo {
             | Input::WalWritten(..)
             | Input::JobDone { .. }
             | Input::DiskWait(_)
-            | Input::Measure => {}
+            | Input::Measure
+            | Input::TakeUsage => {}
         }
     }
 

@@ -91,6 +91,7 @@ def encoded_requests(own, other):
         ("IdentifyBroker", node + node + b"\1\0", 0, CLUSTER),
         ("ExplainAccess", compact(f"User:{other.owner.name}") + compact("127.0.0.1") + read_topic, 0, CLUSTER),
         ("CheckAccess", compact(other.owner.name) + b"\0\2" + read_topic + b"\0", 0, CLUSTER),
+        ("DescribeTopicRules", b"\1", 0, CLUSTER),
         ("ReportAudit", b"\2" + compact("{}"), 0, "__highwater_audit"),
         ("RedriveRecords", compact(group) + first_record, 4, group),
         ("RedriveRecords", compact(f"{own.name}-spies") + first_record, 4, topic),

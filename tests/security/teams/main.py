@@ -7,6 +7,7 @@ from harness import wait_for
 from inventory import Inventory
 from pools import POOLS
 from regressions import REGRESSIONS
+from rules import RULE_CHECKS
 from setting import Platform, Team, ok
 
 # More than any pool has.
@@ -55,6 +56,11 @@ def check_lists(own, other, inventory):
     # Rates and lags appear only with the broker's next sample.
     wait_for(lambda: f"{own.name} in {incomplete()}", lambda: not incomplete(), interval=2)
 
+    busiest = own.owner.http(own.platform.broker, "GET /console/api/top")
+    inventory.cover(busiest)
+    assert {client["user"] for client in ok(busiest)["clients"]} == {own.owner.name}, busiest
+    assert other.name not in busiest.text, busiest
+
     overview = own.owner.http(own.platform.broker, "GET /console/api/cluster")
     inventory.cover(overview)
     assert ok(overview)["topics"] == len(ok(own.owner.http(own.platform.broker, "GET /topics"))), overview
@@ -95,7 +101,7 @@ def main():
 
         for take in POOLS:
             check_pool(take, shop, bank)
-        for check in REGRESSIONS:
+        for check in RULE_CHECKS + REGRESSIONS:
             check(platform, shop, bank)
             print(f"ok: {check.__name__.replace('_', ' ')}")
 

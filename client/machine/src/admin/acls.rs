@@ -1,7 +1,7 @@
 //! Creates, finds and deletes ACLs. Any broker handles these requests.
 
-use highwater_security::Principal;
-use highwater_security::acl::{Operation, Resource, ResourceType};
+use highwater_security::acl::{Acl, Operation, PatternType, Permission, Resource, ResourceType};
+use highwater_security::{Flaw, Principal};
 use highwater_wire::check_access::{AccessCheck, CheckAccessRequest};
 use highwater_wire::create_acls::{AclCreation, CreateAclsRequest};
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
@@ -10,6 +10,19 @@ use highwater_wire::{DescribeAclsRequest, ExplainAccessRequest};
 /// Creates ACLs.
 pub fn create(creations: Vec<AclCreation>) -> CreateAclsRequest {
     CreateAclsRequest { creations }
+}
+
+/// Why a new ACL would not match what its author means, if it would not. Brokers store such ACLs.
+pub fn flaw_of(creation: &AclCreation) -> Option<Flaw> {
+    Flaw::of_acl(&Acl {
+        resource_type: ResourceType::from_code(creation.resource_type)?,
+        pattern_type: PatternType::from_code(creation.resource_pattern_type)?,
+        name: creation.resource_name.as_str().into(),
+        principal: creation.principal.as_str().into(),
+        host: creation.host.as_str().into(),
+        operation: Operation::from_code(creation.operation)?,
+        permission: Permission::from_code(creation.permission_type)?,
+    })
 }
 
 /// Lists the ACLs that match a filter, which are those that [`delete`] would delete.

@@ -38,5 +38,10 @@ pub fn describe_log_dirs(topics: Option<BTreeMap<String, Vec<i32>>>) -> Describe
 
 /// Reads one broker's samples of rates and lags, with the history of a topic or a group. Only Highwater has this API.
 pub fn describe_activity(topic: Option<&str>, group: Option<&str>) -> DescribeActivityRequest {
-    DescribeActivityRequest { topic: topic.map(str::to_owned), group: group.map(str::to_owned) }
+    DescribeActivityRequest { topic: topic.map(str::to_owned), group: group.map(str::to_owned), wants_clients: false }
+}
+
+/// Asks a broker for its newest sample, with the clients, partitions and writers. Only Highwater has this API.
+pub fn describe_clients() -> DescribeActivityRequest {
+    DescribeActivityRequest { wants_clients: true, ..Default::default() }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use highwater_wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use highwater_wire::describe_topic_rules::{self, DescribeTopicRulesRequest};
 use highwater_wire::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -23,6 +24,9 @@ pub enum Resource<'a> {
     Group(&'a str),
     /// A broker, or with `None` the dynamic default of all brokers.
     Broker(Option<i32>),
+    /// The rules for the topics with a prefix, which may be empty. Only Highwater has them, and [`describe_rules`] reads
+    /// them.
+    Rules(&'a str),
 }
 
 impl Resource<'_> {
@@ -44,7 +48,7 @@ impl Resource<'_> {
     /// The `config_source` of a value that is set on this resource itself.
     pub fn source(self) -> i8 {
         match self {
-            Self::Topic(_) => 1,
+            Self::Topic(_) | Self::Rules(_) => 1,
             Self::Broker(Some(_)) => 2,
             Self::Broker(None) => 3,
             Self::Group(_) => 8,
@@ -56,12 +60,13 @@ impl Resource<'_> {
             Self::Topic(_) => 2,
             Self::Broker(_) => 4,
             Self::Group(_) => 32,
+            Self::Rules(_) => describe_topic_rules::RESOURCE_TYPE,
         }
     }
 
     fn name(self) -> String {
         match self {
-            Self::Topic(name) | Self::Group(name) => name.to_owned(),
+            Self::Topic(name) | Self::Group(name) | Self::Rules(name) => name.to_owned(),
             Self::Broker(Some(id)) => id.to_string(),
             Self::Broker(None) => String::new(),
         }
@@ -75,6 +80,8 @@ impl fmt::Display for Resource<'_> {
             Self::Group(id) => write!(f, "group {id}"),
             Self::Broker(Some(id)) => write!(f, "broker {id}"),
             Self::Broker(None) => write!(f, "the default of all brokers"),
+            Self::Rules("") => write!(f, "the rules for all topics"),
+            Self::Rules(prefix) => write!(f, "the rules for the prefix {prefix}"),
         }
     }
 }
@@ -90,6 +97,11 @@ pub fn describe<'a>(
         configuration_keys: keys.map(strings),
     });
     DescribeConfigsRequest { resources: resources.collect(), ..Default::default() }
+}
+
+/// Lists the rules for topics, and on request the topics that break them. Only Highwater has this API.
+pub fn describe_rules(include_violations: bool) -> DescribeTopicRulesRequest {
+    DescribeTopicRulesRequest { include_violations }
 }
 
 /// Changes the keys that each [`Resource::alteration`] names, and keeps the others.

@@ -16,6 +16,7 @@
 //! `async` callers share the retry loop of `highwater-client-session`.
 
 pub mod acls;
+pub mod busiest;
 pub mod cluster;
 pub mod configs;
 pub mod coordinators;

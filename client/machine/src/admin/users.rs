@@ -31,12 +31,12 @@ pub fn set_password(
             salt: salt.into(),
         }
     });
-    AlterUserScramCredentialsRequest { upsertions: upsertions.into(), deletions: Vec::new() }
+    AlterUserScramCredentialsRequest { upsertions: upsertions.into(), ..Default::default() }
 }
 
 /// Deletes a user's credentials for the mechanisms with these codes.
 pub fn delete(name: &str, mechanisms: impl IntoIterator<Item = i8>) -> AlterUserScramCredentialsRequest {
     let deletions =
         mechanisms.into_iter().map(|mechanism| ScramCredentialDeletion { name: name.to_owned(), mechanism });
-    AlterUserScramCredentialsRequest { upsertions: Vec::new(), deletions: deletions.collect() }
+    AlterUserScramCredentialsRequest { deletions: deletions.collect(), ..Default::default() }
 }

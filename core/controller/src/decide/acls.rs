@@ -1,6 +1,7 @@
 //! Creating and deleting ACLs (KIP-140).
 
 use highwater_base::limits::{ACL_FILTERS_MAX, ACLS_MAX};
+use highwater_metadata::features::is_upgrade_complete;
 use highwater_metadata::record::{AclRecord, Record};
 use highwater_security::acl::{Acl, AclFilter, NameMatch, Operation, PatternType, Permission, ResourceType};
 use highwater_wire::create_acls::{AclCreation, AclCreationResult};
@@ -85,6 +86,11 @@ fn create(draft: &mut Draft, creation: &AclCreation) -> Result<(), ApiError> {
         permission: known(creation.permission_type, Permission::from_code)?,
     };
     acl.check().map_err(|error| invalid(error.to_string()))?;
+    if acl.has_subnet() && !is_upgrade_complete(draft.image()) {
+        let message = "brokers of the previous version ignore an ACL on a subnet; first upgrade all nodes";
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
+    }
+
     let acls = draft.image().access().acls();
     if !acls.contains(&acl) {
         check_limit("ACLs", acls.count(), 1, ACLS_MAX)?;

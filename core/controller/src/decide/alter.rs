@@ -1,14 +1,16 @@
-//! Changing the configuration of topics, groups and brokers.
+//! Changing the configuration of topics, groups and brokers, and the rules for topics.
 
 use std::collections::BTreeSet;
 
 use highwater_base::ids::{BrokerId, TopicId};
+use highwater_base::limits::TOPIC_RULES_MAX;
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::config::{
-    Configs, Configurer, DEAD_LETTER_TOPIC, ENCRYPTION, Flush, KEY_VERSION, KafkaType, Key, Refusal,
+    Configs, Configurer, DEAD_LETTER_TOPIC, ENCRYPTION, Flush, KEY_VERSION, KafkaType, Key, RULE_KEYS, Refusal,
     check_broker_value, check_group_configs, check_group_value, check_topic_configs, check_topic_value, describe,
-    group_key, key_of, topic_key,
+    group_key, key_of, rule_key, topic_key,
 };
+use highwater_metadata::features::is_upgrade_complete;
 use highwater_metadata::record::{ConfigOwner, ConfigRecord, Record};
 use highwater_metadata::{Image, Partition, Topic};
 use highwater_security::encryption::Seed;
@@ -16,11 +18,14 @@ use highwater_wire::ErrorCode;
 use highwater_wire::alter_configs::{
     AlterConfigsRequest, AlterConfigsResource, AlterConfigsResourceResponse, AlterConfigsResponse,
 };
+use highwater_wire::describe_topic_rules::RESOURCE_TYPE as RULES_RESOURCE;
 use highwater_wire::incremental_alter_configs::{
     self as incremental, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 
 use super::draft::Draft;
+use super::features::check_limit;
+use super::rules::{self, Scope};
 use super::topics::{check_topic_name, named_twice};
 use super::transition::transition_within;
 use super::{audit_topic, keys, schemas_topic};
@@ -52,6 +57,8 @@ enum Owner<'a> {
     Broker(Option<BrokerId>),
     /// A group, which need not exist.
     Group(&'a str),
+    /// The rules for the topics with this prefix.
+    Rules(&'a str),
 }
 
 /// Decides an AlterConfigs request. Keys that a resource omits are reset, except for a topic's encryption keys. Each
@@ -161,8 +168,28 @@ fn change_key(
     Ok(())
 }
 
+/// Replaces a resource's configuration, unless a topic would then break a rule.
+fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed: &Seed) -> Result<(), ApiError> {
+    let scope = match owner {
+        Owner::Topic(_) => Scope::Topic(name),
+        Owner::Broker(_) => Scope::All,
+        Owner::Rules(_) => {
+            draft.totals.clear();
+            return push_changes(draft, owner, name, after, seed);
+        }
+        Owner::MissingTopic | Owner::Group(_) => return push_changes(draft, owner, name, after, seed),
+    };
+    rules::enforce(draft, scope, |draft| push_changes(draft, owner, name, after, seed))
+}
+
 /// Validates the changed keys and adds their records to the draft.
-fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, seed: &Seed) -> Result<(), ApiError> {
+fn push_changes(
+    draft: &mut Draft,
+    owner: Owner<'_>,
+    name: &str,
+    mut after: Configs,
+    seed: &Seed,
+) -> Result<(), ApiError> {
     if matches!(owner, Owner::Group(_)) && !after.contains_key(DEAD_LETTER_TOPIC) {
         after.remove(Configurer::KEY);
     }
@@ -227,6 +254,7 @@ impl Owner<'_> {
             Self::MissingTopic => Configs::new(),
             Self::Broker(id) => Configs::clone(&image.dynamic_configs(id)),
             Self::Group(id) => Configs::clone(&image.group_configs(id)),
+            Self::Rules(prefix) => image.rules().configs(prefix),
         }
     }
 
@@ -240,6 +268,7 @@ impl Owner<'_> {
                 }
                 (Self::Broker(_), None) => describe::shown(key, &layers.broker_settings(key)),
                 (Self::Group(_), None) => describe::shown(key, &layers.group_settings(configs, key)),
+                (Self::Rules(_), None) => None,
             })
             .unwrap_or_default()
     }
@@ -273,6 +302,13 @@ impl Owner<'_> {
                 }
                 check_group_configs(after, layers)
             })?,
+            Self::Rules(prefix) => {
+                for (name, value) in changed {
+                    Key::parse_in(RULE_KEYS, name, value)?;
+                }
+                let added = after.len().saturating_sub(image.rules().configs(prefix).len());
+                check_limit("rules for topics", image.rules().iter().count(), added, TOPIC_RULES_MAX)?;
+            }
         }
         Ok(())
     }
@@ -284,6 +320,7 @@ impl Owner<'_> {
             Self::Broker(Some(id)) => Some(ConfigOwner::Broker(id.0)),
             Self::Broker(None) => Some(ConfigOwner::AllBrokers(true)),
             Self::Group(id) => Some(ConfigOwner::Group(id.to_owned())),
+            Self::Rules(prefix) => Some(ConfigOwner::Rules(prefix.to_owned())),
         }
     }
 }
@@ -306,6 +343,11 @@ fn find_owner<'a>(image: &Image, resource_type: i8, name: &'a str) -> Result<Own
         }
         (GROUP_RESOURCE, "") => Err(invalid_request("a group resource must have a group id")),
         (GROUP_RESOURCE, id) => Ok(Owner::Group(id)),
+        (RULES_RESOURCE, _) if !is_upgrade_complete(image) => {
+            Err(ApiError::new(ErrorCode::UnsupportedVersion, "rules for topics need this version on all nodes"))
+        }
+        (RULES_RESOURCE, "" | "." | "..") => Ok(Owner::Rules(name)),
+        (RULES_RESOURCE, prefix) => check_topic_name(prefix).map(|()| Owner::Rules(prefix)),
         (other, _) => Err(invalid_request(format!("resource type {other} is not supported"))),
     }
 }
@@ -315,6 +357,7 @@ fn list_key(owner: Owner<'_>, name: &str) -> Result<&'static Key, ApiError> {
         Owner::Topic(_) | Owner::MissingTopic => topic_key(name),
         Owner::Broker(_) => key_of(name),
         Owner::Group(_) => group_key(name),
+        Owner::Rules(_) => rule_key(name),
     };
     key.filter(|key| key.ty.in_kafka() == KafkaType::List).ok_or_else(|| {
         ApiError::new(ErrorCode::InvalidConfig, format!("{name} is not a list, so APPEND and SUBTRACT do not apply"))

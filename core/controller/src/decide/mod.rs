@@ -11,6 +11,7 @@
 //!    propose it for their ISRs when it has caught up (`isr`).
 
 mod acls;
+mod administrators;
 mod alter;
 mod audit_topic;
 mod brokers;
@@ -30,6 +31,7 @@ mod reassignment;
 mod registration;
 mod remote;
 mod roster;
+mod rules;
 mod schemas_topic;
 mod tokens;
 mod topics;
@@ -303,6 +305,12 @@ impl Controller {
                 Resp::ExpireDelegationToken(tokens::decide_expire(draft, request, wall))
             }
         };
+
+        let changes_access =
+            matches!(request, Req::CreateAcls(_) | Req::DeleteAcls(_) | Req::AlterUserScramCredentials(_));
+        if changes_access && let Err(error) = administrators::keep_one(draft) {
+            return (reject_request(request, &error), None);
+        }
         (response, None)
     }
 }

@@ -11,6 +11,7 @@ use highwater_wire::create_partitions::{
 
 use super::draft::Draft;
 use super::placement::{check_new_assignment, place};
+use super::rules::{self, Scope};
 use super::topics::{decide_each, push_partition, spend};
 use super::{audit_topic, schemas_topic};
 use crate::error::ApiError;
@@ -26,7 +27,9 @@ pub(super) fn decide_create(
         &request.topics,
         |topic| &topic.name,
         entropy,
-        |topic, entropy| add_partitions(draft, topic, entropy, &mut budget),
+        |topic, entropy| {
+            rules::enforce(draft, Scope::Topic(&topic.name), |draft| add_partitions(draft, topic, entropy, &mut budget))
+        },
     );
     let results = decided.into_iter().map(|(topic, result)| outcome(topic, result.err().as_ref())).collect();
     if request.validate_only {

@@ -12,14 +12,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use highwater_base::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
+use highwater_base::limits::SAFE_REPLICATION_FACTOR;
 use highwater_metadata::config::Configs;
 use highwater_metadata::{Broker, Counts, Image};
 use highwater_wire::ErrorCode;
 
 use crate::error::ApiError;
-
-/// The default replication factor, if there are enough brokers.
-pub(super) const SAFE_REPLICATION_FACTOR: usize = 3;
 
 /// How many partitions each broker leads and holds.
 #[derive(Clone, Debug, Default)]

@@ -25,10 +25,12 @@ use highwater_wire::list_partition_reassignments::{
 use super::draft::Draft;
 use super::growth;
 use super::placement::check_assignment;
+use super::rules::{self, Scope};
 use super::transition::Transition;
 use crate::error::ApiError;
 
-/// Decides an AlterPartitionReassignments request. Each partition succeeds or fails independently.
+/// Decides an AlterPartitionReassignments request. Each partition succeeds or fails independently, but a rule for
+/// topics rejects all partitions of its topic.
 pub(super) fn decide_alter(
     draft: &mut Draft,
     request: &AlterPartitionReassignmentsRequest,
@@ -36,13 +38,15 @@ pub(super) fn decide_alter(
     let may_resize = request.allow_replication_factor_change;
     let mut responses = Vec::new();
     for topic in &request.topics {
-        let partitions = topic.partitions.iter().map(|wanted| {
-            let error = alter(draft, &topic.name, wanted, may_resize).err();
-            ReassignablePartitionResponse {
-                partition_index: wanted.partition_index,
-                error_code: error.as_ref().map_or(0, |error| error.code.code()),
-                error_message: error.map(|error| error.message),
-            }
+        let errors = rules::enforce(draft, Scope::Topic(&topic.name), |draft| {
+            Ok(topic.partitions.iter().map(|wanted| alter(draft, &topic.name, wanted, may_resize).err()).collect())
+        });
+        let errors: Vec<_> = errors.unwrap_or_else(|violation| vec![Some(violation); topic.partitions.len()]);
+
+        let partitions = topic.partitions.iter().zip(errors).map(|(wanted, error)| ReassignablePartitionResponse {
+            partition_index: wanted.partition_index,
+            error_code: error.as_ref().map_or(0, |error| error.code.code()),
+            error_message: error.map(|error| error.message),
         });
         responses.push(ReassignableTopicResponse { name: topic.name.clone(), partitions: partitions.collect() });
     }

@@ -19,6 +19,7 @@ use highwater_wire::{ErrorCode, Uuid};
 
 use super::draft::Draft;
 use super::placement::{check_new_assignment, default_replication_factor, is_uneven, place};
+use super::rules::{self, Scope};
 use super::transition::first_state;
 use super::{audit_topic, keys, schemas_topic};
 use crate::error::ApiError;
@@ -57,7 +58,9 @@ pub(super) fn decide_create(
         entropy,
         |topic, entropy| match is_too_much {
             true => Err(ApiError::new(ErrorCode::PolicyViolation, "the request creates too many partitions at once")),
-            false => create_topic(draft, &schemas_topic::with_defaults(topic), entropy, seed),
+            false => rules::enforce(draft, Scope::Topic(&topic.name), |draft| {
+                create_topic(draft, &schemas_topic::with_defaults(topic), entropy, seed)
+            }),
         },
     );
 

@@ -29,7 +29,7 @@ use highwater_metadata::{Image, Partition, ReportedLog, Topic};
 
 use self::inherited::Inherited;
 use super::draft::Draft;
-use super::placement::{SAFE_REPLICATION_FACTOR, is_uneven};
+use super::placement::is_uneven;
 
 /// The election policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -475,18 +475,13 @@ pub(super) fn first_state(
     partition.to_record(topic.id, index)
 }
 
-/// The effective `min.insync.replicas`: the configured value, or else 2 if the partition has at least three replicas
-/// (before any reassignment in progress). It is capped at the smaller replication factor, before or after the
-/// reassignment.
+/// The effective `min.insync.replicas` of a partition.
 fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
     let factor = match partition.is_reassigning() && planted::is(Bug::MinimumOfAllReplicas) {
         true => partition.replicas.len(),
         false => partition.replicas_before().count().min(partition.replicas_after().count()),
     };
-
-    let is_safe = partition.replicas_before().count() >= SAFE_REPLICATION_FACTOR;
-    let default = if is_safe { SAFE_REPLICATION_FACTOR - 1 } else { 1 };
-    image.min_insync_replicas(&topic.configs).unwrap_or(default).min(factor).max(1)
+    Partition::isr_min_of(image.min_insync_replicas(&topic.configs), partition.replicas_before().count(), factor)
 }
 
 /// Reduces an ISR to its usable members and `exempt`. That gains nothing if the usable ones are fewer than `minimum`,

@@ -25,8 +25,10 @@ pub(super) fn decide_alter(
     let allowed = check_limit("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX);
 
     let changes = request.deletions.iter().map(|deletion| delete(access, deletion));
-    let changes = changes
-        .chain(request.upsertions.iter().map(|upsertion| allowed.clone().and_then(|()| upsert(access, upsertion))));
+    let changes = changes.chain(request.upsertions.iter().map(|upsertion| {
+        let is_administrator = request.restores_administrator || access.administrator() == Some(&upsertion.name);
+        allowed.clone().and_then(|()| upsert(upsertion, is_administrator))
+    }));
 
     let twice = named_twice(named(request));
     let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
@@ -82,7 +84,7 @@ fn delete(access: &Access, deletion: &ScramCredentialDeletion) -> Result<Credent
     }
 }
 
-fn upsert(access: &Access, upsertion: &ScramCredentialUpsertion) -> Result<CredentialRecord, ApiError> {
+fn upsert(upsertion: &ScramCredentialUpsertion, is_administrator: bool) -> Result<CredentialRecord, ApiError> {
     let ScramCredentialUpsertion { name, mechanism, iterations, salt, salted_password } = upsertion;
     let hash = hash_of(name, *mechanism)?;
     let range = Credential::ITERATIONS;
@@ -96,7 +98,7 @@ fn upsert(access: &Access, upsertion: &ScramCredentialUpsertion) -> Result<Crede
         )));
     }
     let credential = Credential::of_salted(hash, salted_password, salt.to_vec(), iterations);
-    Ok(CredentialRecord::new(name, &credential, access.administrator() == Some(name)))
+    Ok(CredentialRecord::new(name, &credential, is_administrator))
 }
 
 /// Marks a SHA-512 credential that one user's changes set alone, so that PLAIN follows it.

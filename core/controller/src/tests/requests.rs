@@ -1,6 +1,7 @@
 //! What the controller decides, as tables of requests and outcomes.
 
 mod keys;
+mod rules;
 mod schemas_topic;
 
 use std::collections::BTreeMap;

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use highwater_base::planted::{self, Bug};
+use highwater_security::Flaw;
 use highwater_security::acl::{Acl, AclSet, Permission};
 use highwater_security::sasl::{Credential, Hash};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
-use crate::quota::{Entity, QuotaKind};
+use super::Flawed;
+use crate::quota::{Entity, QuotaKind, Whom};
 use crate::record::{AclRecord, CredentialRecord, QuotaRecord, Record, Token, TokenRecord};
 
 const KNOWN: &str = "decoding rejects codes that this version does not know";
@@ -22,6 +24,7 @@ pub struct Access {
     acls: AclSet,
     tokens: Map<Arc<str>, Token>,
     quotas: Map<(Entity, QuotaKind), f64>,
+    flaws: Map<Flawed, Flaw>,
 }
 
 impl Access {
@@ -90,6 +93,11 @@ impl Access {
         self.quotas.iter().map(|((entity, kind), rate)| (entity, *kind, *rate))
     }
 
+    /// The ACLs, users and quotas that do not match what their authors meant.
+    pub fn flaws(&self) -> impl ExactSizeIterator<Item = (&Flawed, &Flaw)> {
+        self.flaws.iter()
+    }
+
     /// The records that rebuild this state from an empty one.
     pub fn to_records(&self) -> impl Iterator<Item = Record> {
         let credentials = self.credentials().map(|(user, credential)| {
@@ -118,6 +126,9 @@ impl Access {
             (Hash::Sha512, Some(_)) | (Hash::Sha256, None) => {}
         }
         put(&mut self.credentials, (Arc::clone(&user), hash), credential);
+        let flaw = Flaw::of_user(&user).filter(|_| self.has_user(&user));
+        put(&mut self.flaws, Flawed::User(Arc::clone(&user)), flaw);
+
         if record.is_administrator {
             self.administrator = Some(user);
         } else if Hash::ALL.iter().all(|hash| self.credential(&user, *hash).is_none()) {
@@ -127,7 +138,10 @@ impl Access {
 
     pub(super) fn apply_acl(&mut self, record: &AclRecord) {
         if record.holds || !planted::is(Bug::DeletedAclKept) {
-            self.acls.set(&record.read().expect(KNOWN), record.holds);
+            let acl = record.read().expect(KNOWN);
+            self.acls.set(&acl, record.holds);
+            let flaw = Flaw::of_acl(&acl).filter(|_| record.holds);
+            put(&mut self.flaws, Flawed::Acl(acl), flaw);
         }
     }
 
@@ -136,7 +150,12 @@ impl Access {
     }
 
     pub(super) fn apply_quota(&mut self, record: &QuotaRecord) {
-        put(&mut self.quotas, record.read().expect(KNOWN), record.rate);
+        let (entity, kind) = record.read().expect(KNOWN);
+        if let Entity::Client { user: Some(Whom::Named(user)), client_id } = entity.clone() {
+            let flaw = Flaw::of_user(&user).filter(|_| record.rate.is_some());
+            put(&mut self.flaws, Flawed::Quota { user, client_id, kind }, flaw);
+        }
+        put(&mut self.quotas, (entity, kind), record.rate);
     }
 }
 

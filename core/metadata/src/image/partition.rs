@@ -10,6 +10,7 @@
 //! * A successor is a follower in the ISR.
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
+use highwater_base::limits::SAFE_REPLICATION_FACTOR;
 
 use crate::record::{PartitionRecord, ReportedLogRecord};
 
@@ -68,6 +69,13 @@ pub struct ReportedLog {
 }
 
 impl Partition {
+    /// The effective `min.insync.replicas`: the configured value, or else 2 if the partition has at least three
+    /// replicas. In a reassignment, `factor` is the replication factor before it, and `factor_min` the smaller one.
+    pub fn isr_min_of(configured: Option<usize>, factor: usize, factor_min: usize) -> usize {
+        let default = if factor >= SAFE_REPLICATION_FACTOR { SAFE_REPLICATION_FACTOR - 1 } else { 1 };
+        configured.unwrap_or(default).min(factor_min).max(1)
+    }
+
     /// The log that a replica has reported.
     pub fn reported_log(&self, broker: BrokerId) -> Option<&ReportedLog> {
         self.reported_logs.iter().find(|log| log.broker == broker)

@@ -60,7 +60,11 @@ impl Image {
         let config = &self.topic(topic)?.config;
         let can_survey = self.topic(OFFSETS_TOPIC).is_some() && features::is_upgrade_complete(self);
         let waits = config.cleanup_policy.delete && !config.is_retention_set && can_survey;
-        waits.then_some(AgeLimit { ms: Some(JOB_AGE_MS_MAX), bytes: config.retention_bytes })
+
+        // A rule limits the wait, but does not shorten the retention of a topic that is older than the rule.
+        let allowed_ms = self.rules.retention_ms_max(topic).map(|limit| limit.max(config.retention_ms.unwrap_or(0)));
+        let ms = allowed_ms.map_or(JOB_AGE_MS_MAX, |allowed_ms| allowed_ms.min(JOB_AGE_MS_MAX));
+        waits.then_some(AgeLimit { ms: Some(ms), bytes: config.retention_bytes })
     }
 
     /// The log cleaner settings for each of this broker's `shards`.

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use highwater_security::Principal;
 use highwater_security::acl::{Acl, Operation, Resource, ResourceType};
+use highwater_security::{Flaw, Principal};
 use highwater_wire::delete_acls::DeleteAclsFilter;
 use highwater_wire::describe_acls::{AclDescription, DescribeAclsResource};
 use highwater_wire::{
@@ -11,7 +11,12 @@ use highwater_wire::{
 };
 
 use crate::controller::{ApiError, acl_filter};
+use crate::event::AccessEvent;
 use crate::gateway::call::Context;
+use crate::metadata::Flawed;
+
+/// The most ACLs, users and quotas that `cluster health` names.
+const LISTED_FLAWS_MAX: usize = 20;
 
 /// The message that accompanies SECURITY_DISABLED.
 pub(in crate::gateway) const NO_AUTHORIZER: &str = "this broker has no authorizer: all operations are allowed";
@@ -84,16 +89,33 @@ fn verdict(context: &mut Context<'_>, request: &ExplainAccessRequest) -> Result<
     let operation = operation.ok_or_else(|| invalid("the request must name exactly one operation"))?;
 
     let Some(authorizer) = context.image.authorizer() else { return Ok((true, NO_AUTHORIZER.to_owned())) };
-    let verdict =
-        authorizer.decide(&principal, host.to_canonical(), operation, Resource { kind, name: &request.resource_name });
-
     if principal.name().map(|name| &**name) == authorizer.administrator && !authorizer.is_super_user(&principal) {
-        let other = if verdict.is_allowed() { "allowed" } else { "denied" };
-        let reason = format!(
-            "the first administrator is a super user with its password or its own delegation token; a certificate or \
-             bearer token of that name is {other}: {verdict}"
-        );
-        return Ok((true, reason));
+        let reason = "the first administrator is a super user when it uses its password or its own delegation token";
+        return Ok((true, reason.to_owned()));
     }
-    Ok((verdict.is_allowed(), verdict.to_string()))
+
+    let resource = Resource { kind, name: &request.resource_name };
+    let decide = |operation, resource| authorizer.decide(&principal, host.to_canonical(), operation, resource);
+    let by_cluster = resource.cluster_alternative(operation).map(|operation| decide(operation, Resource::CLUSTER));
+    let own = decide(operation, resource);
+    let verdict = by_cluster.filter(|verdict| verdict.is_allowed() && !own.is_allowed()).unwrap_or(own);
+
+    // Only Connect and SQL know the owners.
+    let exception = if resource.has_owner() && !verdict.is_allowed() { "; its owner needs no ACL" } else { "" };
+    Ok((verdict.is_allowed(), format!("{verdict}{exception}")))
+}
+
+/// What `cluster health` says about the ACLs, users and quotas that do not match what their authors meant.
+pub(in crate::gateway) fn warnings(context: &Context<'_>) -> Vec<String> {
+    let flaws = context.image.access().flaws();
+    let unlisted = flaws.len().saturating_sub(LISTED_FLAWS_MAX);
+
+    let warning = |(flawed, flaw): (&Flawed, &Flaw)| match flawed {
+        Flawed::Quota { .. } if !context.may(Operation::DescribeConfigs, Resource::CLUSTER) => None,
+        Flawed::Quota { .. } | Flawed::Acl(_) | Flawed::User(_) => {
+            Some(format!("{} looks like a mistake: {flaw}", AccessEvent::shortened(&flawed.to_string())))
+        }
+    };
+    let more = (unlisted > 0).then(|| format!("{unlisted} more ACLs, users or quotas look like mistakes"));
+    flaws.take(LISTED_FLAWS_MAX).filter_map(warning).chain(more).collect()
 }

@@ -7,7 +7,7 @@ mod report;
 mod tokens;
 mod users;
 
-pub(super) use self::acls::{NO_AUTHORIZER, describe_acls, explain};
+pub(super) use self::acls::{NO_AUTHORIZER, describe_acls, explain, warnings};
 pub(super) use self::check::check;
 pub(super) use self::quotas::describe_quotas;
 pub(super) use self::report::report;

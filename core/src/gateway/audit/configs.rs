@@ -1,5 +1,6 @@
 //! The changes of configurations.
 
+use highwater_wire::describe_topic_rules::RESOURCE_TYPE as RULES;
 use highwater_wire::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
@@ -7,7 +8,7 @@ use highwater_wire::{
 use super::changes::{Changes, Codes};
 use super::groups::GROUP;
 use super::topics::TOPIC;
-use crate::config::{Key, group_key, key_of, topic_key};
+use crate::config::{Key, group_key, key_of, rule_key, topic_key};
 use crate::event::AccessEvent;
 use crate::gateway::authorization::{GROUP_CONFIGS, TOPIC_CONFIGS};
 
@@ -65,6 +66,7 @@ fn owner(resource_type: i8) -> (&'static str, FindKey) {
     match resource_type {
         TOPIC_CONFIGS => (TOPIC, topic_key),
         GROUP_CONFIGS => (GROUP, group_key),
+        RULES => ("TopicRules", rule_key),
         _ => ("Broker", key_of),
     }
 }

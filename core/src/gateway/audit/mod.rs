@@ -138,7 +138,7 @@ impl Audit {
             ListTransactions DescribeTransactions DescribeProducers DescribeTopicPartitions DescribeConfigs
             DescribeCluster DescribeQuorum DescribeLogDirs DescribeActivity ListPartitionReassignments DescribeAcls
             ExplainAccess CheckAccess DescribeUserScramCredentials DescribeClientQuotas DescribeDelegationToken
-            ListConfigResources ShareGroupDescribe DescribeShareGroupOffsets
+            ListConfigResources ShareGroupDescribe DescribeShareGroupOffsets DescribeTopicRules
             // Between nodes. The request in an envelope is reported by the broker that has forwarded it.
             Envelope ActAs AlterPartition BrokerRegistration BrokerHeartbeat AllocateProducerIds RaftMessages
             AlterRemoteStorage

@@ -154,6 +154,7 @@ impl AuthenticationCall {
             Phase::Checking(ticket) => drop(context.authenticator.checks.remove(ticket)),
             // The delay alone tells the client that its guess was wrong, so leaving early must not hide the guess.
             Phase::Delaying(_, failure) => {
+                context.usage.note_failed_login(context.caller.client_id.as_deref().unwrap_or_default(), failure);
                 let event = AccessEvent::AuthenticationFailed {
                     listener: context.listener_name().to_owned(),
                     peer: context.caller.peer,
@@ -217,7 +218,7 @@ impl Method {
             return Err(AuthenticationFailure::OtherPrincipal(before.principal.clone(), principal));
         }
         let stage = Stage::In { until: lifetime.map(|lifetime| now.mono + lifetime) };
-        *session = Session { stage, admitted: Some((identity, self.mechanism)), requests: 0 };
+        *session = Session { stage, admitted: Some((identity, self.mechanism)), requests: 0, client_id: None };
         context.authenticator.deadlines.clear(id);
         context.out.flow.push((id, Flow::Authenticated));
         let event = AccessEvent::Authenticated { principal, peer: context.caller.peer, mechanism: self.mechanism };

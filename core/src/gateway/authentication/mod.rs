@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use highwater_security::Principal;
 use highwater_security::sasl::{Check, Exchange, Identity, Mechanism, Nonces, SigningKeys, USER_BYTES_MAX};
-use highwater_wire::ApiKey;
+use highwater_wire::{ApiKey, RequestHeader};
 
 pub use self::accounts::ListenerAccounts;
 pub(super) use self::call::{AuthenticationCall, act_as, handshake};
@@ -53,6 +53,8 @@ pub(super) struct Session {
     admitted: Option<(Identity, Mechanism)>,
     /// The number of requests since the connection was last in [`Stage::In`].
     requests: u8,
+    /// The client id of the first of those requests.
+    client_id: Option<String>,
 }
 
 enum Stage {
@@ -114,7 +116,7 @@ impl Authenticator {
 
     /// Takes a new connection.
     pub(super) fn open(&mut self, now: Instant, id: ConnectionId) {
-        self.sessions.insert(id, Session { stage: Stage::Choosing, admitted: None, requests: 0 });
+        self.sessions.insert(id, Session { stage: Stage::Choosing, admitted: None, requests: 0, client_id: None });
         self.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
 
@@ -128,6 +130,11 @@ impl Authenticator {
     pub(super) fn unacknowledged_failure(&self, id: ConnectionId) -> Option<AuthenticationFailure> {
         let Stage::Exchanging(method, exchange) = &self.sessions.get(&id)?.stage else { return None };
         Some(AuthenticationFailure::Unproven(method.mechanism, exchange.failure()?))
+    }
+
+    /// The client id with which a connection is authenticating; empty if it is not known.
+    pub(super) fn client_id(&self, id: ConnectionId) -> &str {
+        self.sessions.get(&id).and_then(|session| session.client_id.as_deref()).unwrap_or_default()
     }
 
     /// Whether a connection has yet to finish authenticating or reauthenticating.
@@ -172,8 +179,18 @@ impl Authenticator {
     }
 
     /// Checks that a connection may use an API at its stage of authentication.
-    pub(super) fn admit(&mut self, now: Instant, id: ConnectionId, api: ApiKey) -> Result<(), AuthenticationFailure> {
+    pub(super) fn admit(
+        &mut self,
+        now: Instant,
+        id: ConnectionId,
+        header: &RequestHeader,
+    ) -> Result<(), AuthenticationFailure> {
         let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
+        if !matches!(session.stage, Stage::In { .. }) && session.client_id.is_none() {
+            session.client_id = header.client_id.as_deref().map(AccessEvent::shortened);
+        }
+
+        let api = header.api;
         match (&session.stage, api) {
             (Stage::In { .. }, ApiKey::SaslHandshake) => Ok(()),
             (Stage::In { until }, _) if until.is_some_and(|until| until <= now) => Err(AuthenticationFailure::Expired),

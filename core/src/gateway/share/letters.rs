@@ -81,10 +81,7 @@ fn configurer(
 /// What `cluster health` says about dead letters. `problems` has the groups whose letters wait on this broker.
 pub(in crate::gateway) fn warnings(context: &Context<'_>, mut problems: BTreeMap<String, String>) -> Vec<String> {
     let image = context.image;
-
-    // All brokers know the settings, so only one reports them.
-    let reporter = image.brokers().find(|broker| !broker.is_fenced).map(|broker| broker.id);
-    if image.authorizer().is_some() && reporter == Some(context.config.node_id) {
+    if image.authorizer().is_some() && context.reports_for_cluster() {
         let of_settings =
             image.configured_groups().filter_map(|group| Some((group.to_owned(), problem_of(image, group)?)));
         problems.extend(of_settings.take(WARNINGS_MAX));

@@ -105,7 +105,7 @@ impl Partitions {
                 self.remove(id, hooks, out);
             }
             if image.topic_by_id(id.topic).is_none() {
-                self.traffic.remove(&id.topic);
+                self.traffic.remove(&id);
             }
         }
         self.replicas.unopened.retain(|id, _| assigned.contains_key(id));
@@ -179,6 +179,9 @@ impl Partitions {
         let new_epoch = leader.state().leader_epoch != state.leader_epoch;
         let has_shrunk = !leader.state().isr.is_subset(&state.isr);
         if leader.state().isr != state.isr {
+            self.replicas.isr_shrinks += u64::from(has_shrunk);
+            self.replicas.isr_expands += u64::from(!state.isr.is_subset(&leader.state().isr));
+
             let topic = state.topic.to_string();
             let isr = state.isr.iter().copied().collect();
             out.events.push(Event::IsrChanged { partition: id, topic, isr });

@@ -10,7 +10,7 @@ use highwater_wire::records::{BatchHeader, Codecs};
 use super::ProduceId;
 use crate::disk::space::Purpose;
 use crate::event::Event;
-use crate::ids::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicId};
+use crate::ids::{LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::{AppendError, EarlierBatches, REJECTION_DOUBT, TransactionEnd};
 use crate::measure::Traffic;
 use crate::message::{Acks, ProduceRejection, Produced};
@@ -55,7 +55,7 @@ impl Appender {
         batch: Batch<'_>,
         replicas: &mut Replicas,
         wal: &mut Wal,
-        traffic: &mut BTreeMap<TopicId, Traffic>,
+        traffic: &mut BTreeMap<PartitionId, Traffic>,
         out: &mut Outbox,
     ) -> Result<Option<Produced>, ProduceRejection> {
         let Batch { partition: id, bytes, acks, earlier, waiter } = batch;
@@ -82,7 +82,7 @@ impl Appender {
         };
 
         // A retried batch is accepted without being appended again, so only the growth of the log counts as traffic.
-        let traffic = traffic.entry(id.topic).or_default();
+        let traffic = traffic.entry(id).or_default();
         match leader.replica.log.next_offset().0 - next.0 {
             0 => traffic.refused += u64::from(accepted.is_err()),
             records => {

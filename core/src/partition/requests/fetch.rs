@@ -18,7 +18,7 @@ use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Caller, Watch, respond};
 use crate::disk::{CacheMiss, Disk, FileSlice};
-use crate::ids::{BrokerId, JobId, LeaderEpoch, Offset, TopicId};
+use crate::ids::{BrokerId, JobId, LeaderEpoch, Offset, PartitionId};
 use crate::limits::CACHE_MISSES_MAX;
 use crate::log::{History, ReadError};
 use crate::measure::Traffic;
@@ -37,7 +37,7 @@ pub(in crate::partition) struct Reader<'a> {
     image: Option<&'a Image>,
     pub(super) replicas: &'a mut Replicas,
     throttles: &'a mut Throttles,
-    traffic: &'a mut BTreeMap<TopicId, Traffic>,
+    traffic: &'a mut BTreeMap<PartitionId, Traffic>,
     cold: &'a mut ColdReads,
     jobs: &'a mut JobIds,
 }
@@ -62,7 +62,7 @@ impl<'a> Reader<'a> {
         image: Option<&'a Image>,
         replicas: &'a mut Replicas,
         throttles: &'a mut Throttles,
-        traffic: &'a mut BTreeMap<TopicId, Traffic>,
+        traffic: &'a mut BTreeMap<PartitionId, Traffic>,
         cold: &'a mut ColdReads,
         jobs: &'a mut JobIds,
     ) -> Self {
@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
                 if let Some(reader) = target.replica {
                     self.note_follower_read(now, reader.broker, target, &outcome);
                 } else if outcome.bytes() > 0 {
-                    self.traffic.entry(target.partition.topic).or_default().bytes_out += outcome.bytes();
+                    self.traffic.entry(target.partition).or_default().bytes_out += outcome.bytes();
                 }
                 outcome
             }

@@ -60,6 +60,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         DescribeLogDirs | WriteTxnMarkers | ElectLeaders | AlterPartitionReassignments | ListPartitionReassignments => {
             &[CLUSTER]
         }
+        DescribeTopicRules => &[CLUSTER],
         DescribeAcls | CreateAcls | DeleteAcls | ExplainAccess | DescribeClientQuotas | AlterClientQuotas => &[CLUSTER],
         DescribeUserScramCredentials | AlterUserScramCredentials | UpdateFeatures | UnregisterBroker | DrainBroker => {
             &[CLUSTER]
@@ -364,7 +365,11 @@ fn activity_has_only_what_the_caller_may_describe() {
     world.handle(Input::Activity(vec![Arc::clone(&sample), sample]));
     world.be("alice");
     let mut counts = |topic: Option<&str>, group: Option<&str>| {
-        let request = DescribeActivityRequest { topic: topic.map(Into::into), group: group.map(Into::into) };
+        let request = DescribeActivityRequest {
+            topic: topic.map(Into::into),
+            group: group.map(Into::into),
+            wants_clients: false,
+        };
         let samples = ask!(world, DescribeActivity, request, 0).samples;
         assert!(samples.iter().all(|it| it.broker.is_none()));
         for sample in &samples {

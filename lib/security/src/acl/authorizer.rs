@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use super::host::Host;
 use super::{Acl, AclSet, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, reserved};
 use crate::Principal;
+use crate::principal::user_name;
 
 /// The broker settings that apply in addition to the ACLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,6 +87,19 @@ impl<'a> Authorizer<'a> {
             denying.any(|acl| says(acl, Permission::Deny) && covers_all(acl))
         };
         self.acls.of_type(kind).any(|acl| says(acl, Permission::Allow) && !is_in_vain(acl))
+    }
+
+    /// Whether a principal may change users and ACLs, from some host.
+    pub fn may_administer(&self, who: &Principal) -> bool {
+        let named = self.acls.covering(Resource::CLUSTER).filter_map(|acl| Host::parse(&acl.host)?.example());
+        let mut hosts = named.chain([Ipv4Addr::BROADCAST.into()]);
+        hosts.any(|host| self.decide(who, host, Operation::Alter, Resource::CLUSTER).is_allowed())
+    }
+
+    /// The names in `super.users` and in the cluster's ACLs.
+    pub fn users_named_for_cluster(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let super_users = self.policy.super_users.iter().filter_map(|user| user.name().map(|name| &**name));
+        super_users.chain(self.acls.covering(Resource::CLUSTER).filter_map(|acl| user_name(&acl.principal)))
     }
 
     /// Whether a principal is exempt from ACLs.

@@ -131,7 +131,7 @@ impl ResourceType {
 
 impl Operation {
     /// Whether permission for this operation implies `other`: a reader of a topic may also describe it.
-    pub(super) fn implies(self, other: Self) -> bool {
+    pub(crate) fn implies(self, other: Self) -> bool {
         matches!(
             (self, other),
             (Self::Read | Self::Write | Self::Delete | Self::Alter, Self::Describe)

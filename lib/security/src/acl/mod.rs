@@ -4,6 +4,7 @@
 
 mod authorizer;
 mod filter;
+pub(crate) mod host;
 mod kinds;
 pub mod reserved;
 mod set;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 pub use self::authorizer::{Authorizer, Policy, Verdict};
 pub use self::filter::{AclFilter, NameMatch};
+use self::host::Host;
 pub use self::kinds::{Operation, PatternType, Permission, ResourceType};
 pub use self::set::AclSet;
 use crate::principal::user_name;
@@ -51,6 +53,23 @@ impl<'a> Resource<'a> {
     pub fn transactional_id(name: &'a str) -> Self {
         Self { kind: ResourceType::TransactionalId, name }
     }
+
+    /// Whether it stands for a connector or a query, whose owner needs no ACL for it.
+    pub fn has_owner(self) -> bool {
+        matches!(reserved::prefix_of(self), Some(reserved::CONNECTOR | reserved::QUERY))
+    }
+
+    /// The operation on the cluster that allows `operation` on this resource too, whatever its own ACLs say.
+    pub fn cluster_alternative(self, operation: Operation) -> Option<Operation> {
+        match operation {
+            Operation::Describe if reserved::prefix_of(self) == Some(reserved::CONNECTOR) => {
+                Some(Operation::DescribeConfigs)
+            }
+            Operation::Alter | Operation::Describe if self.has_owner() => Some(Operation::AlterConfigs),
+            Operation::Create | Operation::Delete if self.kind == ResourceType::Topic => Some(operation),
+            _ => None,
+        }
+    }
 }
 
 /// One ACL.
@@ -64,7 +83,7 @@ pub struct Acl {
     pub name: Arc<str>,
     /// The principal: `User:NAME` or `User:*`. A principal of another type is stored, but matches no user.
     pub principal: Arc<str>,
-    /// The client's host: an IP address or `*`.
+    /// The client's host: an IP address, a subnet or `*`.
     pub host: Arc<str>,
     /// Which operation.
     pub operation: Operation,
@@ -84,6 +103,9 @@ pub enum AclError {
     /// Its principal has no type.
     #[error("a principal is written as TYPE:NAME, such as User:alice")]
     NoPrincipalType,
+    /// Its host has a slash, but is no subnet.
+    #[error("a subnet is written as ADDRESS/BITS, such as 10.0.0.0/8, and an IPv4 subnet with an IPv4 address")]
+    NoSubnet,
     /// One of its texts is beyond [`TEXT_BYTES_MAX`].
     #[error("name, principal and host may have {TEXT_BYTES_MAX} bytes each")]
     TooLong,
@@ -103,9 +125,16 @@ impl Acl {
             Err(AclError::NoName)
         } else if !self.principal.contains(':') {
             Err(AclError::NoPrincipalType)
+        } else if self.has_subnet() && Host::parse(&self.host).is_none() {
+            Err(AclError::NoSubnet)
         } else {
             Ok(())
         }
+    }
+
+    /// Whether its host is written as a subnet.
+    pub fn has_subnet(&self) -> bool {
+        self.host.contains('/')
     }
 
     /// Whether it applies to the resource of its type with this name.
@@ -116,15 +145,14 @@ impl Acl {
         }
     }
 
-    /// Whether it applies to this user at this address. Addresses are compared parsed: Java writes `::1` as
-    /// `0:0:0:0:0:0:0:1`.
+    /// Whether it applies to this user at this address.
     fn is_about(&self, user: &str, host: IpAddr) -> bool {
         user_name(&self.principal).is_some_and(|name| name == user || name == WILDCARD)
-            && (*self.host == *WILDCARD || self.host.parse().is_ok_and(|own: IpAddr| own.to_canonical() == host))
+            && Host::parse(&self.host).is_some_and(|own| own.contains(host))
     }
 
     /// Whether it names this operation, or all.
-    fn names(&self, operation: Operation) -> bool {
+    pub(crate) fn names(&self, operation: Operation) -> bool {
         self.operation == operation || self.operation == Operation::All
     }
 }

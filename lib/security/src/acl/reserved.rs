@@ -14,7 +14,7 @@ pub const QUERY: &str = "query:";
 pub const AUDIT_TOPIC: &str = "__highwater_audit";
 
 /// The reserved prefix of a resource's name, if it has one.
-pub(super) fn prefix_of(resource: Resource<'_>) -> Option<&'static str> {
+pub(crate) fn prefix_of(resource: Resource<'_>) -> Option<&'static str> {
     if resource.kind != ResourceType::Topic {
         return None;
     }

@@ -157,6 +157,7 @@ fn encode_or_reject(part: &Part, field: &PartField) -> TokenStream {
     let write = match (field.tag, field.nullable) {
         (Some(_), _) => quote! {},
         (None, None) if field.text => quote! { out.text_field(&self.#name); },
+        (None, None) if name.to_string().ends_with("error_code") => quote! { out.error_code_field(self.#name); },
         (None, None) => quote! { out.field(#label, &self.#name)?; },
         (None, Some(nullable)) => {
             let nullable = exists(nullable);

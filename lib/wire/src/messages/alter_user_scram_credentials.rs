@@ -14,6 +14,9 @@ pub struct AlterUserScramCredentialsRequest {
     pub deletions: Vec<ScramCredentialDeletion>,
     /// Credentials that come, or replace others.
     pub upsertions: Vec<ScramCredentialUpsertion>,
+    /// Whether the user becomes the first administrator. It counts only if a node sends it.
+    #[field(tag = 10_000, ignorable, own)]
+    pub restores_administrator: bool,
 }
 
 /// A credential that goes.

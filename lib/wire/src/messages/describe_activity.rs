@@ -1,4 +1,5 @@
-//! Reports a broker's recent rates, latencies and consumer lags, for the console. Highwater's own.
+//! Reports a broker's recent rates, latencies and consumer lags, for the console and `highwater top`.
+//! Highwater's own.
 //!
 //! The response has only the topics and groups that the caller may describe.
 
@@ -13,6 +14,9 @@ pub struct DescribeActivityRequest {
     pub topic: Option<String>,
     /// Returns this group in every sample.
     pub group: Option<String>,
+    /// Returns only the newest sample, with its clients, partitions and writers.
+    #[field(tag = 0, ignorable)]
+    pub wants_clients: bool,
 }
 
 /// The response to [`DescribeActivityRequest`].
@@ -50,6 +54,72 @@ pub struct ActivitySample {
     /// The same for lags. A group has all of its lags or none.
     #[field(tag = 3, ignorable)]
     pub has_all_lags: bool,
+    /// The busiest clients: of all users if the caller may describe the cluster, and otherwise of its own. Null unless
+    /// the request asks for it and the broker counts them.
+    #[field(tag = 4, ignorable)]
+    pub clients: Option<Vec<ClientActivity>>,
+    /// The busiest partitions that the broker leads.
+    #[field(tag = 5, ignorable)]
+    pub partitions: Vec<PartitionActivity>,
+    /// Who has written to which topic. It needs `Read` on the topic, or `Describe` on the cluster.
+    #[field(tag = 6, ignorable)]
+    pub writers: Vec<WriterActivity>,
+}
+
+/// The connections of one user with one client id, on one broker.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct ClientActivity {
+    /// The user's name.
+    pub user: String,
+    /// The client id.
+    pub client_id: String,
+    /// Requests.
+    pub request_rate: f64,
+    /// Bytes of requests.
+    pub bytes_in_rate: f64,
+    /// Bytes of responses.
+    pub bytes_out_rate: f64,
+    /// The fraction of the interval for which it was throttled.
+    pub throttled: f64,
+    /// The responses with an error in the last minute.
+    pub errors: Vec<ErrorCount>,
+    /// The failed authentications in the last minute.
+    pub failed_logins: i64,
+}
+
+/// The number of responses with one error.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct ErrorCount {
+    /// The error's code.
+    pub code: i16,
+    /// The number of responses.
+    pub count: i64,
+}
+
+/// A partition on its leader.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct PartitionActivity {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: i32,
+    /// Records from producers.
+    pub records_in_rate: f64,
+    /// Bytes from producers.
+    pub bytes_in_rate: f64,
+    /// Bytes to consumers.
+    pub bytes_out_rate: f64,
+}
+
+/// What the producers with one client id have written to one topic.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct WriterActivity {
+    /// The client id.
+    pub client_id: String,
+    /// The topic's name.
+    pub topic: String,
+    /// Appended records.
+    pub records_rate: f64,
 }
 
 /// The totals of a broker.

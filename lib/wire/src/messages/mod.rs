@@ -55,6 +55,7 @@ pub mod describe_producers;
 pub mod describe_quorum;
 pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
+pub mod describe_topic_rules;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
 pub mod drain_broker;
@@ -149,6 +150,7 @@ pub use describe_producers::{DescribeProducersRequest, DescribeProducersResponse
 pub use describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
 pub use describe_share_group_offsets::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 pub use describe_topic_partitions::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+pub use describe_topic_rules::{DescribeTopicRulesRequest, DescribeTopicRulesResponse};
 pub use describe_transactions::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 pub use describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 pub use drain_broker::{DrainBrokerRequest, DrainBrokerResponse};

@@ -1,5 +1,6 @@
 //! Requests of commands that must keep working while brokers and controllers fail.
 
+mod samples;
 mod state;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use highwater_client_machine::{CallError, Event, Operation, Target};
 use highwater_client_session::Retry;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 
+pub use self::samples::Samples;
 pub use self::state::{Broker, Partition, Reassignment, Storage, describe_cluster, partition_sizes, topics_of};
 use crate::error::{CliError, error_of};
 use crate::options::ClientOptions;

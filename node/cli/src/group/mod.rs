@@ -131,6 +131,7 @@ struct ListRow {
     kind: String,
     protocol_type: String,
     coordinator: i32,
+    lag: Option<i64>,
 }
 
 async fn list(options: &ClientOptions, states: Vec<String>, types: Vec<String>) -> Result<(), CliError> {
@@ -142,12 +143,16 @@ async fn list(options: &ClientOptions, states: Vec<String>, types: Vec<String>) 
         coordinator::call_all(&mut session, options, request, |list| Some(list.error_code), |list| &list.coverage)
             .await?;
 
+    let samples = crate::admin::Samples::for_list(options).await;
+    let lags = samples.group_lags();
+
     let mut rows = Vec::new();
     for (broker, response) in responses {
         if let Some(code) = error_of(response.error_code) {
             return Err(CliError::rejected("list groups", code, None));
         }
         rows.extend(response.groups.into_iter().map(|group| ListRow {
+            lag: lags.get(&(broker.0, &group.group_id)).copied(),
             group: group.group_id,
             state: group.group_state,
             kind: group.group_type,
@@ -160,9 +165,10 @@ async fn list(options: &ClientOptions, states: Vec<String>, types: Vec<String>) 
     if options.json {
         return Ok(rows.iter().try_for_each(json::print)?);
     }
-    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL", "COORDINATOR"]);
+    let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL", "COORDINATOR", "LAG"]);
     for row in rows {
-        table.row(vec![row.group, row.state, row.kind, row.protocol_type, row.coordinator.to_string()]);
+        let lag = row.lag.map_or("-".to_owned(), |lag| lag.to_string());
+        table.row(vec![row.group, row.state, row.kind, row.protocol_type, row.coordinator.to_string(), lag]);
     }
     Ok(table.print("")?)
 }

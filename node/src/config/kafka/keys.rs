@@ -22,7 +22,7 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
     only(
         &["alter.config.policy.class.name", "create.topic.policy.class.name"],
         &[],
-        "Highwater loads no Java classes, so the policy would not be enforced. Restrict these operations with ACLs.",
+        "Highwater loads no Java classes, so the policy would not be enforced. Set rules with `highwater rule`.",
     ),
     only(
         &["client.quota.callback.class"],

@@ -75,7 +75,11 @@ pub(super) async fn delete(admin: &mut Admin) -> Outcome {
 }
 
 async fn create_all(admin: &mut Admin, acls: Vec<Acl>) -> Outcome {
-    let creations = acls.into_iter().map(Acl::into_creation).collect::<Result<_, _>>()?;
+    let creations: Vec<_> = acls.into_iter().map(Acl::into_creation).collect::<Result<_, _>>()?;
+    if let Some(flaw) = creations.iter().find_map(acls::flaw_of) {
+        return Err(Failure::new(400, format_args!("The ACL would not match: {flaw}.")));
+    }
+
     for result in admin.send(acls::create(creations)).await?.results {
         Failure::check(result.error_code, result.error_message.as_deref())?;
     }

@@ -211,12 +211,12 @@ fn ask(link: &mut Link<Window>, change: AccessChange, window: Window, context: &
                 salt: password.salt().into(),
                 salted_password: salted(password, *hash, iterations),
             });
-            let request = AlterUserScramCredentialsRequest { upsertions: upsertions.collect(), deletions: Vec::new() };
+            let request = AlterUserScramCredentialsRequest { upsertions: upsertions.collect(), ..Default::default() };
             link.ask(request, 0, window, context);
         }
         AccessChange::DeleteCredential(user, hash) => {
             let deletions = vec![ScramCredentialDeletion { name: user.to_owned(), mechanism: hash.code() }];
-            link.ask(AlterUserScramCredentialsRequest { deletions, upsertions: Vec::new() }, 0, window, context);
+            link.ask(AlterUserScramCredentialsRequest { deletions, ..Default::default() }, 0, window, context);
         }
         AccessChange::Quota(user, kind, rate) => {
             let entity = vec![EntityData { entity_type: Entity::USER.to_owned(), entity_name: Some(user.to_owned()) }];

@@ -213,6 +213,7 @@ impl Draw<'_> {
             | ApiKey::DrainBroker
             | ApiKey::ExplainAccess
             | ApiKey::DescribeActivity
+            | ApiKey::DescribeTopicRules
             | ApiKey::CheckAccess
             | ApiKey::ReportAudit
             | ApiKey::InviteNode

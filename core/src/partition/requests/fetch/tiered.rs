@@ -33,7 +33,7 @@ impl Reader<'_> {
                 if target.isolation == Isolation::ReadCommitted {
                     outcome.aborted = read.aborted;
                 }
-                self.traffic.entry(target.partition.topic).or_default().bytes_out += outcome.bytes();
+                self.traffic.entry(target.partition).or_default().bytes_out += outcome.bytes();
                 outcome
             }
             Err(Miss::Pending) => outcome,

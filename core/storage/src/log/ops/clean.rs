@@ -200,6 +200,12 @@ impl Log {
         Cleanable::find(&self.segments, &self.config, self.first_dirty(), stable, self.checkpointed(), now.wall)
     }
 
+    /// The bytes of the closed segments that no compaction has processed. `None` if the log is not compacted.
+    pub fn uncompacted_bytes(&self) -> Option<u64> {
+        let dirty = self.segments.closed().filter(|segment| segment.next > self.first_dirty());
+        self.config.compact.then(|| dirty.map(|segment| segment.size).sum())
+    }
+
     /// Closes the active segment if its records have waited for `max.compaction.lag.ms`. Returns the next one's first
     /// offset.
     ///

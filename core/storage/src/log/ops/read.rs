@@ -230,6 +230,11 @@ impl Log {
         self.producers.state().stalled(idle_ms)
     }
 
+    /// The number of open transactions.
+    pub fn open_transaction_count(&self) -> usize {
+        self.producers.state().open_count()
+    }
+
     /// The producer and first offset of the oldest open transaction.
     pub fn oldest_transaction(&self) -> Option<(ProducerId, Offset)> {
         self.producers.state().oldest_transaction()

@@ -52,6 +52,11 @@ impl Producers {
         self.open.keys().next().copied()
     }
 
+    /// The number of open transactions.
+    pub fn open_count(&self) -> usize {
+        self.open.len()
+    }
+
     /// Where a producer's open transaction begins.
     pub fn open_since(&self, id: ProducerId) -> Option<Offset> {
         self.states.get(&id)?.transaction_start
