@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client_machine::admin::{acls, quotas, users};
 use highwater_rest::Failure;
-use highwater_security::Secret;
 use highwater_security::acl::{Operation, Resource, ResourceType, reserved};
 use highwater_security::sasl::{Hash, Mechanism};
+use highwater_security::{Flaw, Secret};
 use highwater_wire::AlterUserScramCredentialsRequest;
 use highwater_wire::alter_client_quotas::OpData;
 use serde::Deserialize;
@@ -53,6 +53,10 @@ pub(crate) async fn set_password(call: &Call) -> Outcome {
         return Err(Failure::new(400, "The password is empty."));
     }
 
+    if let Some(flaw) = Flaw::of_user(name) {
+        return Err(Failure::new(400, format_args!("The name is not valid: {flaw}.")));
+    }
+
     // Hashing takes milliseconds of this thread, which a caller without permission must not get.
     credentials(call, Some(name)).await?;
 
@@ -80,6 +84,11 @@ pub(crate) async fn quotas(call: &Call) -> Outcome {
 
 pub(crate) async fn set_quota(call: &Call) -> Outcome {
     let Quota { entity, key, value } = call.body()?;
+    let user = entity.get("user").and_then(Option::as_deref).filter(|_| value.is_some());
+    if let Some(flaw) = user.and_then(Flaw::of_user) {
+        return Err(Failure::new(400, format_args!("The quota would not match: {flaw}.")));
+    }
+
     let ops = vec![OpData { key, value: value.unwrap_or(0.0), remove: value.is_none() }];
     let request = quotas::alter(entity, ops);
     let result = only(call.send(request).await?.entries)?;
@@ -95,7 +104,8 @@ pub(crate) async fn explain(call: &Call) -> Outcome {
 
     let response = call.send(acls::explain(&principal, &host, operation, resource_type, &resource_name)).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
-    ok(&json!({"is_allowed": response.is_allowed, "reason": response.reason}))
+    let has_owner = Resource { kind: resource_type, name: &resource_name }.has_owner();
+    ok(&json!({"is_allowed": response.is_allowed, "reason": response.reason, "has_owner": has_owner}))
 }
 
 /// Whether the caller may perform each operation on a topic, or on the reserved name of a connector or a query.

@@ -15,7 +15,7 @@ const FILES: &[(&str, &str)] = files!(
     "index.html" "style.css" "icon.svg" "main.js" "api.js" "chart.js" "dialog.js" "diff.js" "dom.js" "export.js"
     "format.js" "layout.js" "table.js" "view.js" "widgets.js" "pages/access.js" "pages/cluster.js" "pages/connector.js"
     "pages/connector-form.js" "pages/flow.js" "pages/group.js" "pages/produce.js" "pages/records.js" "pages/schema.js"
-    "pages/sign-in.js" "pages/sql.js" "pages/topic.js" "pages/transactions.js" "oidc.js"
+    "pages/sign-in.js" "pages/sql.js" "pages/topic.js" "pages/transactions.js" "pages/top.js" "oidc.js"
     "time.js" "sql/completion.js" "sql/editor.js" "sql/tokens.js" "pages/broker.js" "pages/configuration.js"
     "pages/connector-offsets.js" "pages/connector-skipped.js" "pages/failures.js" "pages/queries.js"
     "pages/record-search.js" "pages/resend.js" "pages/topic-empty.js" "pages/audit.js" "pages/share-group.js"

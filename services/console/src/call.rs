@@ -1,5 +1,7 @@
 //! A request that fits a route, with what its handler needs.
 
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -8,7 +10,7 @@ use std::time::Duration;
 
 use highwater_audit::{Interface, Record};
 use highwater_base::ids::BrokerId;
-use highwater_client_machine::Target;
+use highwater_client_machine::{Event, Operation, Target};
 use highwater_client_session::Retry;
 use highwater_http::{Arguments, Method, Request, Response, Stream};
 use highwater_rest::{Failure, Host, Lease, Proxy};
@@ -24,6 +26,8 @@ pub(crate) const JSON: &str = "application/json";
 /// The timeout in requests that have one. It is below the session's, so that the broker's error arrives.
 pub(crate) const TIMEOUT_MS: i32 = 10_000;
 const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a page waits for one broker, or for the controller.
+const PART_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// How long a GET is retried, which covers the loading of a coordinator.
 const RETRY: Retry = Retry::within(Duration::from_secs(3), Duration::from_millis(100));
@@ -38,6 +42,8 @@ pub(crate) struct Call {
     pub proxy: Rc<Proxy>,
     pub request: Request,
     pub arguments: Arguments,
+    /// The brokers that have not responded in time to one of its requests.
+    pub silent: RefCell<BTreeSet<BrokerId>>,
 }
 
 impl Call {
@@ -102,24 +108,47 @@ impl Call {
         Ok(self.session()?.call(self.proxy.nearest_broker(), request).await?)
     }
 
-    /// Sends a request to every broker that is not fenced. Also returns the ids of those that have not responded.
+    /// Sends a request to every broker that is not fenced, at once. Also returns the ids of those that have not responded
+    /// in time.
     pub async fn send_to_all<R>(&self, request: R) -> Result<(Vec<(i32, R::Response)>, Vec<i32>), Failure>
     where
         R: RequestMessage + Into<AnyRequest> + Clone,
     {
-        let mut session = self.session()?;
-        let mut responses = Vec::new();
-        let mut silent = Vec::new();
+        let image = self.host().image();
+        let brokers: Vec<_> = image.brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).collect();
 
-        let brokers: Vec<_> =
-            self.host().image().brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).collect();
-        for broker in brokers {
-            match self.send_to(&mut session, broker, request.clone()).await {
-                Some(response) => responses.push((broker.0, response)),
-                None => silent.push(broker.0),
-            }
+        // A broker that was silent for one request of this call would delay the next one too.
+        let mut session = self.session()?;
+        let mut pending = BTreeMap::new();
+        for &broker in brokers.iter().filter(|broker| !self.silent.borrow().contains(broker)) {
+            let id = session.next_id();
+            let request = Box::new(request.clone().into());
+            session.submit([Operation::Call { id, target: Target::Broker(broker), request }]);
+            pending.insert(id, broker);
         }
-        Ok((responses, silent))
+
+        let mut responses = BTreeMap::new();
+        let receive = async {
+            while !pending.is_empty() {
+                if let Event::Answered { id, outcome } = session.next().await
+                    && let Some(broker) = pending.remove(&id)
+                    && let Some(response) = outcome.ok().and_then(|answer| answer.decode::<R>().ok())
+                {
+                    responses.insert(broker.0, response);
+                }
+            }
+        };
+        self.unless_slow(receive).await;
+        self.silent.borrow_mut().extend(pending.into_values());
+
+        let silent = brokers.iter().map(|broker| broker.0).filter(|id| !responses.contains_key(id)).collect();
+        Ok((responses.into_iter().collect(), silent))
+    }
+
+    /// The outcome of a part of a page, unless it takes so long that the page is shown without it.
+    pub async fn unless_slow<T>(&self, part: impl Future<Output = T>) -> Option<T> {
+        let host = self.host();
+        until(part, host.sleep_until(host.now().mono + PART_WAIT_MAX)).await
     }
 
     /// Sends a request to one broker. It gives up once that broker is fenced, so that a page does not wait for the
@@ -128,13 +157,7 @@ impl Call {
     where
         R: RequestMessage + Into<AnyRequest>,
     {
-        let mut response = pin!(session.call(Target::Broker(broker), request));
-        let mut fencing = pin!(self.wait_for_fencing(broker));
-        poll_fn(|context| match response.as_mut().poll(context) {
-            Poll::Ready(response) => Poll::Ready(response.ok()),
-            Poll::Pending => fencing.as_mut().poll(context).map(|()| None),
-        })
-        .await
+        until(session.call(Target::Broker(broker), request), self.wait_for_fencing(broker)).await?.ok()
     }
 
     async fn wait_for_fencing(&self, broker: BrokerId) {
@@ -143,6 +166,17 @@ impl Call {
             host.sleep_until(host.now().mono + FENCING_CHECK_INTERVAL).await;
         }
     }
+}
+
+/// The outcome of `work`, unless `end` comes first.
+async fn until<T>(work: impl Future<Output = T>, end: impl Future<Output = ()>) -> Option<T> {
+    let mut work = pin!(work);
+    let mut end = pin!(end);
+    poll_fn(|context| match work.as_mut().poll(context) {
+        Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
+        Poll::Pending => end.as_mut().poll(context).map(|()| None),
+    })
+    .await
 }
 
 pub(crate) fn ok(body: &impl Serialize) -> Outcome {

@@ -72,16 +72,26 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
     let mut body = health(&topics);
     body["internal"] = internal_counts(&topics);
     body["brokers"] = brokers(call, &cluster, &topics, &activity, &log_dirs);
+    let reported: Vec<_> = log_dirs
+        .iter()
+        .flat_map(|(id, log_dir)| log_dir.warnings.iter().map(move |warning| format!("broker {id}: {warning}")))
+        .collect();
     let remote = log_dirs.into_values().filter_map(|log_dir| log_dir.remote).reduce(RemoteStatus::merged);
     body["tiered_storage"] = remote.as_ref().map(tiered_storage).into();
     body["silent"] = activity.silent.into();
     if may_describe {
-        let quorum = describe_quorum(call).await;
+        let slow = || Failure::new(503, "The controller does not respond.");
+        let quorum = call.unless_slow(describe_quorum(call)).await.unwrap_or_else(|| Err(slow()));
+        let reassignments = match &quorum {
+            Ok(_) => call.unless_slow(reassignments(call)).await.unwrap_or_else(|| Err(slow())),
+            Err(failure) => Err(Failure::new(503, &failure.message)),
+        };
         let mut warnings = rack_warnings(call, &topics, quorum.as_ref().ok());
         warnings.extend(remote.into_iter().flat_map(|remote| remote.warnings));
+        warnings.extend(reported);
         body["warnings"] = warnings.into();
         body["quorum"] = or_error(quorum.map(|quorum| quorum_nodes(&quorum)));
-        body["reassignments"] = or_error(reassignments(call).await);
+        body["reassignments"] = or_error(reassignments);
     }
     ok(&body)
 }
@@ -162,6 +172,7 @@ fn brokers(
             "address": address.map(|address| address.to_string()),
             "rack": broker.rack,
             "is_fenced": broker.is_fenced,
+            "is_silent": activity.silent.contains(&id),
             "leaders": leaders,
             "replicas": replicas,
             "disk": disk.map(|disk| json!({"total": disk.total_bytes, "free": disk.usable_bytes})),

@@ -25,6 +25,7 @@ mod redrive;
 mod routes;
 mod search;
 mod share_groups;
+mod top;
 mod topics;
 mod transactions;
 
@@ -127,7 +128,13 @@ impl Console {
     fn accept(self: &Rc<Self>, request: Request) -> Result<(Handler, Call), Failure> {
         let resolved = self.api.resolve(&request).map_err(|error| Failure::new(error.status().into(), error))?;
         let proxy = self.proxy.for_caller(&request.caller);
-        let call = Call { console: Rc::clone(self), proxy, request, arguments: resolved.arguments };
+        let call = Call {
+            console: Rc::clone(self),
+            proxy,
+            request,
+            arguments: resolved.arguments,
+            silent: Default::default(),
+        };
         if resolved.operation.effect == Effect::Changes {
             call.check_writable()?;
         }

@@ -62,6 +62,7 @@ pub(crate) const API: Api<Operation> = Api {
         route!(Get "broker/replicas", Reads, brokers::replicas),
         route!(Get "broker/configs", Reads, brokers::configs),
         route!(Get "lags", Reads, activity::lags),
+        route!(Get "top", Reads, crate::top::busiest),
         route!(Get "topics", Reads, topics::list),
         route!(Get "topic", Reads, topics::describe),
         route!(Get "topic/configs", Reads, topics::configs),

@@ -10,6 +10,8 @@ import { card, empty } from "./widgets.js";
 const WIDTH = 600;
 const HEIGHT = 150;
 const SPAN_MS_MIN = 60_000;
+/** The legend has no values once the next sample is this late. */
+const SAMPLE_AGE_MS_MAX = 9000;
 /** A line has a gap where more than two samples in a row are missing. */
 const GAP_MS = 16_000;
 
@@ -18,6 +20,12 @@ const GAP_MS = 16_000;
  * @type {Map<string, number>}
  */
 const pointed = new Map();
+
+/**
+ * By chart: the time of its newest point, and when that was first drawn. The browser's clock may differ from the brokers'.
+ * @type {Map<string, {time: number, seenAt: number}>}
+ */
+const newest = new Map();
 
 /**
  * @template {{time: number}} P
@@ -43,8 +51,9 @@ export function chart(view, title, points, lines, format) {
     view.updateSoon();
   };
   const onpointerleave = () => (pointed.delete(title), view.updateSoon());
+  const isUnknown = isOutdated(title, last.time) && time === undefined;
   const legend = Object.entries(lines).map(([label, value], at) => {
-    const shown = value(chosen);
+    const shown = isUnknown ? null : value(chosen);
     return h(
       "span",
       { class: `key line-${at}` },
@@ -121,4 +130,15 @@ function roundUp(value) {
   if (value <= 0) return 2;
   const power = 10 ** Math.floor(Math.log10(value));
   return power * ([2, 4, 6, 8].find((step) => step * power >= value) ?? 10);
+}
+
+/**
+ * @param {string} title
+ * @param {number} time That of the chart's newest point.
+ */
+function isOutdated(title, time) {
+  const known = newest.get(title);
+  if (known?.time === time) return performance.now() - known.seenAt > SAMPLE_AGE_MS_MAX;
+  newest.set(title, { time, seenAt: performance.now() });
+  return false;
 }

@@ -15,6 +15,7 @@ import { groupPage, groupsPage } from "./pages/group.js";
 import { schemaPage, schemasPage } from "./pages/schema.js";
 import { authenticate } from "./pages/sign-in.js";
 import { sqlPage } from "./pages/sql.js";
+import { topPage } from "./pages/top.js";
 import { topicPage, topicsPage } from "./pages/topic.js";
 import { transactionsPage } from "./pages/transactions.js";
 import { chosenZone, setZone, zoneName, zones } from "./time.js";
@@ -31,6 +32,7 @@ import { address, badge, button, empty, field, heading, select } from "./widgets
 const SECTIONS = new Map([
   ["cluster", ["Cluster", "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h.1M6 13.5h.1", clusterPage, brokerPage]],
   ["flow", ["Flow", "M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4", flowPage]],
+  ["top", ["Top", "M4 17V3M10 17V8M16 17v-5", topPage]],
   ["topics", ["Topics", "M3 5h14M3 10h14M3 15h9", topicsPage, topicPage]],
   [
     "groups",

@@ -20,8 +20,10 @@ import { clock } from "./time.js";
  * @property {boolean} has_sql
  */
 
-/** The brokers take their samples at this interval. */
-const REFRESH_MS = 5000;
+/** The pause between two refreshes. With `OVERDUE_MS`, it is how soon a page that cannot be refreshed says so. */
+const REFRESH_MS = 2000;
+const OVERDUE_MS = 3000;
+const NO_RESPONSE = "There is no response yet.";
 
 export class View {
   /** @type {() => Child} */
@@ -48,6 +50,11 @@ export class View {
     this.params = params;
     this.signal = signal;
     this.#scheduleRefresh();
+  }
+
+  /** Whether the page shows data that it has failed to refresh. */
+  get isStale() {
+    return Boolean(this.#problem);
   }
 
   /** @param {string} name */
@@ -113,7 +120,7 @@ export class View {
     };
 
     const attempt = async () => {
-      const overdue = setTimeout(() => report(resource.data, "There is no response yet."), REFRESH_MS);
+      const overdue = setTimeout(() => report(resource.data, NO_RESPONSE), OVERDUE_MS);
       try {
         report(await load(), undefined);
       } catch (error) {
@@ -150,7 +157,7 @@ export class View {
 
   async refresh() {
     try {
-      await this.inTurn(() => Promise.all(this.#loaders.map((load) => load())));
+      await this.inTurn(() => this.#reload());
       [this.#loadedAt, this.#problem] = [Date.now(), ""];
     } catch (error) {
       this.#problem = messageOf(error);
@@ -168,7 +175,7 @@ export class View {
     if (this.signal.aborted) return;
     const stale = `This page shows the state of ${clock(this.#loadedAt)}, and cannot be refreshed: ${this.#problem}`;
     const banner = Boolean(this.#problem) && h("p", { class: "banner warning", role: "alert" }, stale);
-    patch(this.root, banner, h("div", { class: "page" }, this.#render()));
+    patch(this.root, banner, h("div", { class: this.isStale ? "page stale" : "page" }, this.#render()));
   }
 
   /** For data that arrives faster than it can be read. */
@@ -179,6 +186,18 @@ export class View {
       this.#isUpdateDue = false;
       this.update();
     }, 100);
+  }
+
+  async #reload() {
+    const overdue = setTimeout(() => {
+      this.#problem ||= NO_RESPONSE;
+      this.update();
+    }, OVERDUE_MS);
+    try {
+      await Promise.all(this.#loaders.map((load) => load()));
+    } finally {
+      clearTimeout(overdue);
+    }
   }
 
   #scheduleRefresh() {

@@ -291,7 +291,6 @@ impl Config {
         for (key, value) in highwater_streams::internal::CLIENT_KEYS {
             keys.insert(key.to_owned(), value.to_owned());
         }
-        keys.insert("client.id".to_owned(), "highwater-sql".to_owned());
 
         for (key, value) in self.0.properties() {
             if CLIENT_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {

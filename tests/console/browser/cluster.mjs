@@ -30,6 +30,51 @@ await check(async () => {
       await user.open("access/acls", "ACLs are not enforced");
     },
 
+    async "Top and Flow name a plain producer with its rate"() {
+      await user.open("top");
+      const isListed = async (table, name) => {
+        cli(["produce", "spread", "--key-separator", ":"], records(60));
+        return (await user.rows(table)).some((row) => row.join(" ").includes(name));
+      };
+      await until("the topic", () => isListed("topics", "spread"));
+      await until("the partitions", () => isListed("partitions", "spread"));
+      await until("the client", () => isListed("clients", "highwater"));
+      await user.inspect("top");
+      await user.open("flow");
+      await until("the producer", () => isListed("links", "Producer"));
+      await user.inspect("flow-producer");
+    },
+
+    async "no broker is shown as online while it is frozen"() {
+      const signal = (brokers, name) => brokers.forEach((broker) => process.kill(Number(fileOf(broker, "pid")), name));
+      const whileFrozen = async (brokers, inspect) => {
+        await user.open("cluster", "Healthy");
+        signal(brokers, "SIGSTOP");
+        try {
+          await inspect();
+        } finally {
+          signal(brokers, "SIGCONT");
+        }
+      };
+
+      // Without a quorum, nobody fences the other two.
+      await whileFrozen([2, 3], async () => {
+        await user.sees("Broker 2 does not respond", "Broker 3 does not respond", "Unavailable");
+        assert.deepEqual(
+          (await user.rows("brokers")).map((row) => row[1]),
+          ["Online", "No response", "No response"],
+        );
+        await user.inspect("cluster-frozen");
+        await user.open("top", "No response from broker 2, 3");
+      });
+      await whileFrozen([1], async () => {
+        await user.sees("cannot be refreshed", "Unknown");
+        assert.ok((await user.rows("brokers")).every((row) => row[1] === "Unknown"));
+        await user.inspect("cluster-stale");
+      });
+      await user.open("cluster", "Healthy");
+    },
+
     async "a reassignment is listed while it is under way"() {
       cli(["topic", "create", "moving", "--partitions", "1", "--replication-factor", "1"]);
       cli(["produce", "moving", "--key-separator", ":"], records(20_000));

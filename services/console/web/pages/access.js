@@ -129,7 +129,7 @@ async function usersTab(view) {
       name,
       losesData: true,
       consequence:
-        "The password stops working for new connections. The user's ACLs, quotas and delegation tokens stay.",
+        "The user's connections are closed, and its delegation tokens expire. Its ACLs and quotas stay.",
       run: async () => (await call("DELETE", "user", { name }), `Deleted ${name}.`),
     });
   const names = () => users.data.map((it) => it.name);
@@ -151,7 +151,7 @@ async function usersTab(view) {
               name: "Actions",
               kind: "actions",
               cell: ({ name }) => [
-                h("a", { class: "button", href: address(["access", "acls"], { ACLs: `User:${name}` }) }, "ACLs"),
+                h("a", { class: "button", href: address(["access", "acls"], { ACLs: `User:${name} from` }) }, "ACLs"),
                 view.may("Alter") && button("Change password", () => passwordDialog(view, [], name)),
                 view.may("Alter") && button("Delete", () => remove(name), { class: "danger" }),
               ],
@@ -335,8 +335,10 @@ async function whyTab(view) {
     ];
     const body = { principal, host: view.param("host"), operation, ...stored(type, resource_name, "LITERAL") };
     answer = await call("POST", "explain", { body }).then(
-      ({ is_allowed, reason }) => {
-        const verdict = `${principal} ${is_allowed ? "may" : "may not"} ${spelled(operation)} ${spelled(type)} ${resource_name}.`;
+      ({ is_allowed, reason, has_owner }) => {
+        const action = `${spelled(operation)} ${spelled(type)} ${resource_name}`;
+        const denial = has_owner ? `may ${action} only as its owner` : `may not ${action}`;
+        const verdict = `${principal} ${is_allowed ? `may ${action}` : denial}.`;
         return () =>
           banner(is_allowed ? "good" : "warning", h("strong", {}, verdict), h("p", {}, `The reason is: ${reason}.`));
       },

@@ -37,7 +37,7 @@ export async function brokerPage(view, id, tab = "overview") {
   if (tab === "configuration") content = await configuration(view, state.data.broker);
 
   view.show(() => [
-    heading(`Broker ${id}`, { parent: ["Cluster", "cluster"], status: brokerBadge(state.data.broker) }),
+    heading(`Broker ${id}`, { parent: ["Cluster", "cluster"], status: brokerBadge(view, state.data.broker) }),
     tabs(["cluster", id], { overview: "Overview", replicas: "Replicas", configuration: "Configuration" }, tab),
     h("div", { class: "page" }, content()),
   ]);

@@ -12,8 +12,8 @@ import { watchFailures } from "./failures.js";
 /**
  * @typedef {{time: number, records_in: number, bytes_in: number, bytes_out: number, p50: number | null,
  *   p99: number | null, connections: number}} Point
- * @typedef {{id: number, address: string | null, rack: string | null, is_fenced: boolean, leaders: number,
- *   replicas: number, disk: {total: number, free: number} | null, series: Point[]}} Broker
+ * @typedef {{id: number, address: string | null, rack: string | null, is_fenced: boolean, is_silent: boolean,
+ *   leaders: number, replicas: number, disk: {total: number, free: number} | null, series: Point[]}} Broker
  * @typedef {object} Cluster
  * @property {Broker[]} brokers
  * @property {number} topics
@@ -46,9 +46,11 @@ export async function clusterPage(view) {
     const { brokers, silent, quorum } = cluster.data;
     const [series, problems] = [totals(brokers), problemsOf(cluster.data)];
     const [now, isDown] = [series.at(-1), cluster.data.offline > 0 || Boolean(quorum?.error)];
-    const status = problems.length
+    const measured = problems.length
       ? badge(isDown ? "Unavailable" : "Degraded", isDown ? "bad" : "warning")
       : badge("Healthy", "good");
+    const status = view.isStale ? badge("Unknown", "warning") : measured;
+    const online = view.isStale ? undefined : brokers.filter((it) => !it.is_fenced && !it.is_silent).length;
     const about = h("span", { class: "muted" }, `${view.session.cluster_id} · version ${view.session.version}`);
     return [
       heading("Cluster", { status, actions: about }),
@@ -56,7 +58,7 @@ export async function clusterPage(view) {
       ...(cluster.data.warnings ?? []).map((warning) => banner("warning", `Warning: ${warning}.`)),
       silentBrokers(silent),
       stats([
-        ["Brokers", count(brokers.filter((it) => !it.is_fenced).length), `of ${brokers.length} online`],
+        ["Brokers", count(online), `of ${brokers.length} online`],
         topicStat(cluster.data),
         ["Produced", byteRate(now?.bytes_in), now && recordRate(now.records_in)],
         ["Consumed", byteRate(now?.bytes_out)],
@@ -85,9 +87,14 @@ export function trafficCharts(view, series) {
   );
 }
 
-/** @param {Broker} broker */
-export function brokerBadge({ is_fenced }) {
-  return is_fenced ? badge("Fenced", "bad") : badge("Online", "good");
+/**
+ * @param {View} view
+ * @param {Broker} broker
+ */
+export function brokerBadge(view, { is_fenced, is_silent }) {
+  if (view.isStale) return badge("Unknown", "warning");
+  if (is_fenced) return badge("Fenced", "bad");
+  return is_silent ? badge("No response", "bad") : badge("Online", "good");
 }
 
 /**
@@ -137,6 +144,7 @@ function problemsOf({ brokers, offline, under_replicated, quorum, tiered_storage
     offline > 0 && `${counted(offline, "partition")} without a leader.`,
     under_replicated > 0 && `${counted(under_replicated, "under-replicated partition")}.`,
     ...brokers.map((it) => it.is_fenced && `Broker ${it.id} is fenced.`),
+    ...brokers.map((it) => it.is_silent && `Broker ${it.id} does not respond.`),
     ...brokers.map(
       ({ id, disk }) =>
         disk && disk.free < FREE_MIN * disk.total && `Broker ${id} has ${bytes(disk.free)} of disk left.`,
@@ -159,7 +167,7 @@ function brokerTable(view, rows) {
         cell: (it) => h("a", { class: "name", href: address(["cluster", String(it.id)]) }, `Broker ${it.id}`),
         sort: (it) => it.id,
       },
-      { name: "State", cell: brokerBadge },
+      { name: "State", cell: (it) => brokerBadge(view, it) },
       { name: "Address", cell: (it) => h("span", { class: "name" }, it.address ?? UNKNOWN) },
       { name: "Rack", cell: (it) => it.rack ?? UNKNOWN },
       numbers("Leaders", (it) => it.leaders),

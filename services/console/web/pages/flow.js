@@ -1,6 +1,6 @@
-// A map of how records flow: from connectors through topics and queries to groups and connectors.
+// A map of how records flow: from producers and connectors through topics and queries to groups and connectors.
 
-import { get, messageOf } from "../api.js";
+import { get } from "../api.js";
 import { h, s } from "../dom.js";
 import { count, duration, rate, short } from "../format.js";
 import { isInternalGroup, isInternalTopic } from "../internal.js";
@@ -12,12 +12,13 @@ import { catalog } from "./sql.js";
 
 /** @import { Place } from "../layout.js" */
 /** @import { View } from "../view.js" */
+/** @import { Busiest, Writer } from "./top.js" */
 /** @import { Reading, TopicRow } from "./topic.js" */
 /**
- * @typedef {{kind: "source" | "topic" | "query" | "group" | "sink", name: string, state?: string}} FlowNode
+ * @typedef {{kind: "producer" | "source" | "topic" | "query" | "group" | "sink", name: string, state?: string}} FlowNode
  * @typedef {{from: string, to: string, rate?: number, lag?: number, lag_ms?: number}} Edge
- * @typedef {{nodes: Map<string, FlowNode>, edges: Edge[], problems: string[], silent: number[],
- *   is_incomplete: boolean}} Graph
+ * @typedef {{nodes: Map<string, FlowNode>, edges: Edge[]}} Graph
+ * @typedef {{topics: TopicRow[], lags: Reading[], writers: Writer[], silent: number[], is_incomplete: boolean}} Traffic
  */
 
 const [NODE_WIDTH, NODE_HEIGHT, LABEL_HEIGHT, COLUMN, ROW, BEND, MARGIN] = [138, 54, 24, 260, 76, 36, 16];
@@ -31,6 +32,7 @@ const NODES_MAX = 120;
 /** A reader that is further behind is highlighted. */
 const LAG_MS_MAX = 30_000;
 const LABELS = {
+  producer: "Producer",
   source: "Source connector",
   topic: "Topic",
   query: "SQL query",
@@ -42,11 +44,23 @@ const textMeasurer = /** @type {CanvasRenderingContext2D} */ (h("canvas").getCon
 
 /** @param {View} view */
 export async function flowPage(view) {
-  const graph = await view.poll(() => load(view));
+  // The map is drawn without Connect or SQL while they do not respond.
+  const { has_connect, has_sql, connector_operations } = view.session;
+  /** @type {{data?: Awaited<ReturnType<typeof loadConnectors>>, problem?: string}} */
+  const connectors = has_connect && connector_operations.includes("Describe") ? view.watch(loadConnectors) : {};
+  /** @type {{data?: Awaited<ReturnType<typeof catalog>>, problem?: string}} */
+  const sql = has_sql ? view.watch(catalog) : {};
+  const traffic = await view.poll(loadTraffic);
+
   const oninput = (/** @type {{target: HTMLInputElement}} */ event) => view.set({ around: event.target.value });
   view.show(() => {
-    const { nodes, problems } = graph.data;
-    const { edges, ids, omitted } = excerpt(graph.data, view.param("around"));
+    const graph = graphOf(traffic.data, current(connectors), current(sql));
+    const { nodes } = graph;
+    const { edges, ids, omitted } = excerpt(graph, view.param("around"));
+    const problems = [
+      connectors.problem && `Connectors are missing: ${connectors.problem}`,
+      sql.problem && `Queries are missing: ${sql.problem}`,
+    ].filter(Boolean);
     const end = (/** @type {string} */ id) => nodeLink(/** @type {FlowNode} */ (nodes.get(id)));
     const label = "Show only what leads to or from…";
     return [
@@ -61,7 +75,7 @@ export async function flowPage(view) {
         }),
       }),
       problems.length > 0 && banner("warning", problems.join(" ")),
-      incompleteList(graph.data),
+      incompleteList(traffic.data),
       omitted > 0 &&
         banner("neutral", `The map leaves out ${count(omitted)} quieter links. Enter a name to see its surroundings.`),
       h(
@@ -69,7 +83,7 @@ export async function flowPage(view) {
         { class: "card" },
         ids.length
           ? h("div", { class: "scroll flow" }, map(nodes, ids, edges))
-          : empty("Nothing to show", "Topics appear here once a connector, a query or a group uses them."),
+          : empty("Nothing to show", "Topics appear here once a producer, a connector, a query or a group uses them."),
       ),
       edges.length > 0 &&
         card(
@@ -90,35 +104,54 @@ export async function flowPage(view) {
   });
 }
 
+/** @returns {Promise<Traffic>} */
+async function loadTraffic() {
+  /** @type {[{topics: TopicRow[]}, {lags: Reading[], silent: number[], is_incomplete: boolean}, Busiest]} */
+  const [{ topics }, lags, { writers }] = await Promise.all([get("topics"), get("lags"), get("top")]);
+  return { ...lags, topics, writers };
+}
+
+async function loadConnectors() {
+  const connectors = await listConnectors();
+  return Promise.all(connectors.map(async (it) => ({ ...it, topics: await topicsOf(it.status.name) })));
+}
+
 /**
- * The map is drawn without Connect or SQL if they do not respond.
- * @param {View} view
- * @returns {Promise<Graph>}
+ * The data of a service, unless it is outdated.
+ * @template T
+ * @param {{data?: T, problem?: string}} resource
  */
-async function load(view) {
-  /** @type {string[]} */
-  const problems = [];
-  const optional = (/** @type {unknown} */ error) => void problems.push(messageOf(error));
-  const withTopics = async () =>
-    Promise.all((await listConnectors()).map(async (it) => ({ ...it, topics: await topicsOf(it.status.name) })));
-  const { has_connect, has_sql, connector_operations } = view.session;
-  const [topics, lags, connectors, sql] = await Promise.all([
-    /** @type {Promise<{topics: TopicRow[]}>} */ (get("topics")),
-    /** @type {Promise<{lags: Reading[], silent: number[], is_incomplete: boolean}>} */ (get("lags")),
-    has_connect && connector_operations.includes("Describe") ? withTopics().catch(optional) : undefined,
-    has_sql ? catalog().catch(optional) : undefined,
-  ]);
+function current({ data, problem }) {
+  return problem ? undefined : data;
+}
+
+/**
+ * The id of the query whose group or client has this name, if there is one.
+ * @param {string} name
+ */
+function queryOf(name) {
+  return `query:${/^_highwater-sql-.*?query_(.*)$/.exec(name)?.[1]}`;
+}
+
+/**
+ * @param {Traffic} traffic
+ * @param {Awaited<ReturnType<typeof loadConnectors>>} [connectors]
+ * @param {Awaited<ReturnType<typeof catalog>>} [sql]
+ * @returns {Graph}
+ */
+function graphOf({ topics, lags, writers }, connectors, sql) {
   /** @type {Map<string, FlowNode>} */
   const nodes = new Map();
   /** @type {Map<string, Edge>} */
   const edges = new Map();
   const node = (/** @type {FlowNode} */ it) => (nodes.set(`${it.kind}:${it.name}`, it), `${it.kind}:${it.name}`);
-  const rates = new Map(
-    topics.topics.filter((it) => !isInternalTopic(it.name)).map((it) => [it.name, it.traffic?.records_in]),
-  );
-  const write = (/** @type {string} */ from, /** @type {string} */ name) =>
-    rates.has(name) &&
-    edges.set(`${from} to ${name}`, { from, to: node({ kind: "topic", name }), rate: rates.get(name) });
+  const rates = new Map(topics.filter((it) => !isInternalTopic(it.name)).map((it) => [it.name, it.traffic?.records_in]));
+  const write = (/** @type {string} */ from, /** @type {string} */ name, /** @type {number=} */ added = undefined) => {
+    if (!rates.has(name)) return;
+    const before = edges.get(`${from} to ${name}`)?.rate;
+    const rate = added === undefined ? before : added + (before ?? 0);
+    edges.set(`${from} to ${name}`, { from, to: node({ kind: "topic", name }), rate });
+  };
   const read = (
     /** @type {string} */ name,
     /** @type {() => string} */ reader,
@@ -138,13 +171,35 @@ async function load(view) {
     readQueries.forEach(({ id, state }) => read(topic, () => node({ kind: "query", name: id, state })));
     writeQueries.forEach(({ id, state }) => write(node({ kind: "query", name: id, state }), topic));
   }
-  for (const reading of lags.lags) {
-    const query = `query:${/^_highwater-sql-.*?query_(.*)$/.exec(reading.group)?.[1]}`;
+  for (const { client_id, topic, rate } of writers.filter((it) => rates.has(it.topic))) {
+    const connector = /^connector-producer-(.*)-\d+$/.exec(client_id)?.[1];
+    const known = [`source:${connector}`, queryOf(client_id)].find((id) => nodes.has(id));
+    write(known ?? node({ kind: "producer", name: client_id || "(no client id)" }), topic, rate);
+  }
+  markIdleWriters([...edges.values()], rates);
+  for (const reading of lags) {
+    const query = queryOf(reading.group);
     const owner = owners.get(reading.group) ?? (nodes.has(query) ? query : undefined);
     if (owner || !isInternalGroup(reading.group))
       read(reading.topic, () => owner ?? node({ kind: "group", name: reading.group }), reading);
   }
-  return { nodes, edges: [...edges.values()], problems, silent: lags.silent, is_incomplete: lags.is_incomplete };
+  return { nodes, edges: [...edges.values()] };
+}
+
+/**
+ * A connector or a query without a rate is idle if its topic is, or if only others of its kind write there. A plain
+ * producer might be that connector under another client id.
+ * @param {Edge[]} edges
+ * @param {Map<string, number | undefined>} rates By topic.
+ */
+function markIdleWriters(edges, rates) {
+  const writes = edges.filter((edge) => edge.to.startsWith("topic:"));
+  for (const [topic, own] of Map.groupBy(writes, (edge) => edge.to.slice("topic:".length))) {
+    const measured = own.filter((edge) => edge.rate !== undefined);
+    const isAttributed = measured.length > 0 && !measured.some((edge) => edge.from.startsWith("producer:"));
+    if (rates.get(topic) !== 0 && !isAttributed) continue;
+    for (const edge of own) edge.rate ??= 0;
+  }
 }
 
 /**
@@ -174,9 +229,9 @@ function excerpt({ nodes, edges }, around) {
 
 /** @param {FlowNode} node */
 function addressOf({ kind, name }) {
-  return kind === "query"
-    ? address(["sql"], { sql: `EXPLAIN ANALYZE ${name};` })
-    : address([{ topic: "topics", group: "groups", source: "connectors", sink: "connectors" }[kind], name]);
+  if (kind === "query") return address(["sql"], { sql: `EXPLAIN ANALYZE ${name};` });
+  if (kind === "producer") return address(["top"], { clients: name });
+  return address([{ topic: "topics", group: "groups", source: "connectors", sink: "connectors" }[kind], name]);
 }
 
 /** @param {FlowNode} node */

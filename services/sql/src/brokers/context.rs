@@ -41,7 +41,10 @@ pub(crate) struct Context {
 
 impl Context {
     pub fn new(config: &Config, runtime: Handle) -> Result<Self, Failure> {
-        let keys: highwater_client::Config = config.client_keys().into_iter().collect();
+        // Persistent queries are not among these clients: each has its application id as its client id.
+        let mut keys = config.client_keys();
+        keys.entry("client.id".to_owned()).or_insert_with(|| "highwater-sql".to_owned());
+        let keys: highwater_client::Config = keys.into_iter().collect();
         let tls = config.tls()?;
         let (client, _) = keys.resolve().map_err(invalid)?;
         let own = Identity::of_service(keys);
