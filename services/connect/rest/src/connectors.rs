@@ -34,7 +34,12 @@ pub(crate) async fn list(call: &Call<'_>) -> Outcome {
 }
 
 pub(crate) fn describe(call: &Call) -> Outcome {
-    ok(&info_json(call.worker, &call.worker.info(call.connector())?))
+    let info = call.worker.info(call.connector())?;
+    let mut body = info_json(call.worker, &info);
+    if call.arguments.texts("expand").any(|field| field == "revision") {
+        body["revision"] = info.version.into();
+    }
+    ok(&body)
 }
 
 pub(crate) fn config(call: &Call) -> Outcome {

@@ -166,6 +166,8 @@ async fn attempt(
     changes: &Changes,
     edit: &Edit,
 ) -> Result<bool, Failure> {
+    check_revision(call, name, stored)?;
+
     let plugins = call.worker.plugins();
     let (base, basis) = match (edit, stored) {
         (Edit::Create(target), None) => (Properties::new(), Basis::Absent(*target)),
@@ -205,6 +207,17 @@ async fn attempt(
         }
         failure
     })
+}
+
+/// Fails if the request is based on a configuration that has been replaced or deleted since.
+fn check_revision(call: &Call<'_>, name: &str, stored: Option<&ConnectorInfo>) -> Result<(), Failure> {
+    let Some(expected) = call.arguments.long("revision") else { return Ok(()) };
+    let event = match stored {
+        Some(stored) if stored.version == expected => return Ok(()),
+        Some(_) => "changed",
+        None => "deleted",
+    };
+    Err(Failure::new(409, format_args!("Connector {name} has been {event} since its configuration was read")))
 }
 
 fn written(call: &Call<'_>, name: &str, is_new: bool) -> Outcome {

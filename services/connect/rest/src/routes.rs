@@ -3,7 +3,7 @@
 mod schemas;
 
 use highwater_http::Method::{Delete, Get, Patch, Post, Put};
-use highwater_http::ParameterType::{Boolean, Text, Texts};
+use highwater_http::ParameterType::{Boolean, Long, Text, Texts};
 use highwater_http::{Api, Content, Parameter, Reply, Route};
 
 use crate::authorization::{Action, Subject};
@@ -107,6 +107,8 @@ const TASK: Parameter = Parameter::new("task", Text, "The task's number, from 0.
 const PLUGIN: Parameter = Parameter::new("plugin", Text, "A class name, with or without its package.");
 const LOGGER: Parameter = Parameter::new("logger", Text, "`root`, or the name of a connector.");
 const EXPAND: Parameter = Parameter::new("expand", Texts, "What to return for each connector: `status`, `info`.");
+const EXPAND_INFO: Parameter = Parameter::new("expand", Texts, "What to return in addition: `revision`.");
+const REVISION: Parameter = Parameter::new("revision", Long, "The revision that the connector must still have.");
 const INCLUDE_TASKS: Parameter = Parameter::new("includeTasks", Boolean, "Whether the tasks are restarted too.");
 const ONLY_FAILED: Parameter = Parameter::new("onlyFailed", Boolean, "Whether only what has failed is restarted.");
 const CONNECTORS_ONLY: Parameter =
@@ -139,7 +141,7 @@ const ROUTES: &[Route<Operation>] = &[
         Operation::DescribeConnector,
         "Returns a connector's configuration and the ids of its tasks.",
     )
-    .parameters(&[CONNECTOR])
+    .parameters(&[CONNECTOR, EXPAND_INFO])
     .replies(&[INFO]),
     Route::new(Delete, "/connectors/{connector}", Operation::DeleteConnector, "Deletes a connector. Its offsets stay.")
         .parameters(&[CONNECTOR])
@@ -153,18 +155,18 @@ const ROUTES: &[Route<Operation>] = &[
         Operation::ReplaceConfig,
         "Creates a connector, or replaces its configuration.",
     )
-    .parameters(&[CONNECTOR])
+    .parameters(&[CONNECTOR, REVISION])
     .body(json("Changes"))
-    .replies(&[INFO, CREATED]),
+    .replies(&[INFO, CREATED, Reply::status(409, "It does not have that revision.")]),
     Route::new(
         Patch,
         "/connectors/{connector}/config",
         Operation::PatchConfig,
         "Changes some keys. `null` removes a key.",
     )
-    .parameters(&[CONNECTOR])
+    .parameters(&[CONNECTOR, REVISION])
     .body(json("Changes"))
-    .replies(&[INFO, Reply::status(409, "Other requests keep changing it.")]),
+    .replies(&[INFO, Reply::status(409, "It does not have that revision, or other requests keep changing it.")]),
     Route::new(Put, "/connectors/{connector}/owner", Operation::SetOwner, "Assigns, transfers or removes the owner.")
         .parameters(&[CONNECTOR])
         .body(json("Transfer"))

@@ -68,6 +68,7 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
             "name": {"type": "string"}, "config": {"$ref": "#/components/schemas/Config"},
             "owner": {"$ref": "#/components/schemas/User"}, "editor": {"$ref": "#/components/schemas/User"},
             "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskId"}},
+            "revision": {"type": "integer"},
             "type": {"$ref": "#/components/schemas/Type"}, "warnings": {"$ref": "#/components/schemas/Warnings"}}}"##,
     ),
     schema(
