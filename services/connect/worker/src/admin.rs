@@ -128,16 +128,23 @@ impl Admin {
         let mut listed = SinkOffsets::new();
         for index in (0..).take(layout.partitions) {
             let partition = TopicPartition::new(topic, PartitionIndex(index));
-            let attempt = async || {
-                let request = offsets::list([(topic, vec![offsets::at(index, timestamp)])], isolation);
-                let response = self.session.call(Target::Leader(partition.clone()), request).await?;
-                let (_, row) = offsets::rows(&response).next().ok_or_else(|| Error::unavailable("it is not listed"))?;
-                check(row.error_code, None).map(|()| row.offset)
-            };
+            let attempt = async || self.offset_at(&partition, timestamp, isolation).await;
             let offset = self.retry(attempt).await.map_err(|error| error.about(&partition))?;
             listed.insert(partition, offset);
         }
         Ok(listed)
+    }
+
+    /// The high watermark of a partition, without a retry.
+    pub async fn high_watermark(&self, partition: &TopicPartition) -> Result<i64> {
+        self.offset_at(partition, offsets::LATEST, Isolation::ReadUncommitted).await
+    }
+
+    async fn offset_at(&self, partition: &TopicPartition, timestamp: i64, isolation: Isolation) -> Result<i64> {
+        let request = offsets::list([(&partition.topic, vec![offsets::at(partition.index.0, timestamp)])], isolation);
+        let response = self.session.call(Target::Leader(partition.clone()), request).await?;
+        let (_, row) = offsets::rows(&response).next().ok_or_else(|| Error::unavailable("it is not listed"))?;
+        check(row.error_code, None).map(|()| row.offset)
     }
 
     /// Where the first restore after the epoch `earlier` has ended a partition's log.

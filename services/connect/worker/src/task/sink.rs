@@ -9,6 +9,7 @@
 //! A restore of the cluster ends the run. The next one moves offsets beyond the restored logs back to their ends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +36,8 @@ use crate::waiting::timeout;
 
 /// How often the sink is asked what is durable.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the ends of the logs are looked up while the sink keeps the task from fetching.
+const LAG_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a task waits to leave its group. Otherwise its partitions stay unread for the session timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most records in one `put`, unless `max.poll.records` is set.
@@ -69,6 +72,8 @@ struct Partition {
     is_reset: bool,
     /// The records that the sink has been given, and has neither written nor rejected.
     backlog: Option<Backlog>,
+    /// The first record that was read, and that no completed `put` has covered.
+    unwritten: Option<i64>,
     /// The offset after the last record that was read.
     position: Option<i64>,
     end: Option<i64>,
@@ -213,6 +218,7 @@ impl Reader<'_> {
                 epoch: epochs.get(&partition).copied().map(LeaderEpoch),
                 is_reset: false,
                 backlog: None,
+                unwritten: None,
                 position: durable,
                 end: None,
                 timestamp: None,
@@ -388,6 +394,7 @@ impl Reader<'_> {
         let id = Arc::clone(&state.id);
         let topic = Arc::clone(&state.topic);
         if let Some(last) = records.last() {
+            state.unwritten.get_or_insert(records[0].offset);
             state.position = Some(last.offset + 1);
             state.end = Some(end);
             state.timestamp = Some(last.timestamp).filter(|timestamp| *timestamp >= 0);
@@ -482,9 +489,20 @@ impl Reader<'_> {
         // The sink may make its offsets durable in this call, and the skipped records are below them.
         self.dead_letters.flush().await?;
         self.run.recipe.context.warnings.stored().await;
-        self.sink.put(batch, &mut self.dead_letters).await?;
+        let admin = self.admin();
+        tokio::select! {
+            biased;
+            outcome = self.sink.put(batch, &mut self.dead_letters) => outcome?,
+            never = keep_reporting_lag(self.run, admin, &mut self.partitions) => match never {},
+        }
+
+        for (partition, end) in &ends {
+            let Some(state) = self.partitions.get_mut(partition) else { continue };
+            state.unwritten = Some(*end).filter(|end| state.position > Some(*end));
+        }
         self.note_backlogs();
         self.run.note(|progress| progress.records += count);
+        note_lag(self.run, &self.partitions);
         if self.run.host.is_planted(Bug::CommitBeforeFlush) {
             self.note_durable(ends);
         }
@@ -497,7 +515,7 @@ impl Reader<'_> {
         let durable = self.sink.flush(flush).await?;
         self.note_backlogs();
         self.note_durable(durable);
-        self.run.note(|progress| progress.set_lag(self.lag()));
+        note_lag(self.run, &self.partitions);
         self.check_epochs()?;
         self.run.recipe.context.warnings.stored().await;
         self.commit_durable().await
@@ -553,19 +571,40 @@ impl Reader<'_> {
             }
         }
     }
+}
 
-    fn lag(&self) -> Lag {
-        let now_ms = self.run.host.now().wall.0;
-        let records = self.partitions.values().filter_map(Partition::lag_records).sum();
-        let ms = self.partitions.values().filter_map(|state| state.lag_ms(now_ms)).max().unwrap_or(0);
-        Lag { records: Some(records), bytes: None, ms: Some(ms) }
+/// Keeps the lag current during a `put`, which lasts as long as the sink retries.
+async fn keep_reporting_lag(
+    run: &Run,
+    admin: Admin,
+    partitions: &mut BTreeMap<TopicPartition, Partition>,
+) -> Infallible {
+    loop {
+        note_lag(run, partitions);
+        run.host.sleep_until(run.host.now().mono + LAG_INTERVAL).await;
+        for (partition, state) in partitions.iter_mut().filter(|(_, state)| state.end.is_some()) {
+            // Without a response, the last end remains as a lower bound.
+            state.end = admin.high_watermark(partition).await.ok().or(state.end);
+        }
     }
 }
 
+/// A lag of 0 is reported only once every partition has been fetched.
+fn note_lag(run: &Run, partitions: &BTreeMap<TopicPartition, Partition>) {
+    let records = partitions.values().filter_map(Partition::lag_records).sum();
+    if records == 0 && partitions.values().any(|state| state.end.is_none()) {
+        return run.note(|progress| progress.set_lag(Lag::default()));
+    }
+
+    let now_ms = run.host.now().wall.0;
+    let ms = partitions.values().filter_map(|state| state.lag_ms(now_ms)).max().unwrap_or(0);
+    run.note(|progress| progress.set_lag(Lag { records: Some(records), bytes: None, ms: Some(ms) }));
+}
+
 impl Partition {
-    /// The number of offsets that are unread or in the sink's backlog, if there are any.
+    /// The number of offsets that are unread, being written or in the sink's backlog, if there are any.
     fn lag_records(&self) -> Option<u64> {
-        let next = self.backlog.as_ref().map(|backlog| backlog.offset).or(self.position)?;
+        let next = self.backlog.as_ref().map(|backlog| backlog.offset).or(self.unwritten).or(self.position)?;
         u64::try_from(self.end? - next).ok().filter(|count| *count > 0)
     }
 
