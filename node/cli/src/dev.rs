@@ -7,9 +7,11 @@ mod shop;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
 use highwater_http_client::Endpoint;
 use highwater_program::signals::Signals;
 
@@ -42,12 +44,26 @@ pub struct Args {
     /// Listen on any free ports instead of the usual ones.
     #[arg(long)]
     any_ports: bool,
+    /// Listen on a chosen port; repeatable. NAME is kafka, http, metrics, connect, sql or postgres.
+    #[arg(long, value_name = "NAME=PORT", value_parser = parse_port)]
+    port: Vec<(Listener, u16)>,
     /// Set a configuration key of the broker; repeatable.
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     /// Print the addresses as one JSON object.
     #[arg(long)]
     json: bool,
+}
+
+/// What listens on one of the [`Ports`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Listener {
+    Kafka,
+    Http,
+    Metrics,
+    Connect,
+    Sql,
+    Postgres,
 }
 
 /// The paths of the optional programs.
@@ -86,7 +102,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
 /// Starts the programs and watches them. They go into `programs`, the broker first, so that the caller can stop them.
 async fn serve(args: &Args, programs: &mut Vec<Program>) -> Result<(), CliError> {
     let began = Instant::now();
-    let ports = Ports::choose(args.any_ports)?;
+    let ports = Ports::choose(args)?;
     let installed = Installed { connect: program::find("highwater-connect"), sql: program::find("highwater-sql") };
 
     let dir = std::path::absolute(&args.dir).map_err(failed("find the directory"))?;
@@ -159,14 +175,23 @@ impl Installed {
 }
 
 impl Ports {
-    fn choose(is_any: bool) -> Result<Self, CliError> {
+    fn choose(args: &Args) -> Result<Self, CliError> {
+        let chosen: Vec<_> = args.port.iter().map(|(_, port)| *port).collect();
         let mut taken = Vec::new();
-        let mut choose = |usual: u16| -> Result<u16, CliError> {
-            let port = if is_any { free_port(&taken)? } else { usual };
+        let mut choose = |listener: Listener, usual: u16| -> Result<u16, CliError> {
+            let port = match args.port.iter().rfind(|(named, _)| *named == listener) {
+                Some((_, port)) => *port,
+                None if args.any_ports => free_port(&[&taken[..], &chosen[..]].concat())?,
+                None => usual,
+            };
+            if taken.contains(&port) {
+                return Err(CliError::Failed(format!("two listeners have port {port}; change one with --port")));
+            }
+
             // Otherwise another program's response would be taken for the readiness of ours.
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| {
                 CliError::Failed(format!(
-                    "cannot listen on port {port}: {error}; stop what uses it, or pass --any-ports"
+                    "cannot listen on port {port}: {error}; stop what uses it, or pass --port or --any-ports"
                 ))
             })?;
             taken.push(port);
@@ -174,14 +199,22 @@ impl Ports {
         };
 
         Ok(Self {
-            kafka: choose(9092)?,
-            http: choose(8081)?,
-            metrics: choose(9404)?,
-            connect: choose(8083)?,
-            sql: choose(8088)?,
-            postgres: choose(5433)?,
+            kafka: choose(Listener::Kafka, 9092)?,
+            http: choose(Listener::Http, 8081)?,
+            metrics: choose(Listener::Metrics, 9404)?,
+            connect: choose(Listener::Connect, 8083)?,
+            sql: choose(Listener::Sql, 8088)?,
+            postgres: choose(Listener::Postgres, 5433)?,
         })
     }
+}
+
+fn parse_port(text: &str) -> Result<(Listener, u16), &'static str> {
+    let (name, port) = text.split_once('=').ok_or("expected NAME=PORT")?;
+    let listener = Listener::from_str(name, true)
+        .map_err(|_| "the name must be kafka, http, metrics, connect, sql or postgres")?;
+    let port: NonZeroU16 = port.parse().map_err(|_| "the port must be between 1 and 65535")?;
+    Ok((listener, port.get()))
 }
 
 fn address(port: u16) -> String {

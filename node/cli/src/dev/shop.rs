@@ -115,8 +115,10 @@ fn set_up(platform: &Platform, installed: &Installed) -> Result<traffic::Traffic
 
     let files = installed.connect.is_some().then(|| platform.dir.join("files"));
     if let Some(files) = &files {
-        // The last row has a field too many, which makes its connector fail.
-        fs::write(files.join(BROKEN_FILE), "item,count\ntea,40\ncocoa,12,3\n")?;
+        // The last row has a field too many, which makes its connector fail until the user repairs it.
+        if !files.join(BROKEN_FILE).try_exists()? {
+            fs::write(files.join(BROKEN_FILE), "item,count\ntea,40\ncocoa,12,3\n")?;
+        }
         create_connectors(&service(platform.ports.connect)?, installed)?;
     }
 
@@ -151,8 +153,10 @@ fn register_schemas(broker: &Service) -> Result<(), ShopError> {
     Ok(())
 }
 
+/// Creates the connectors that are missing. The user may have edited the others.
 fn create_connectors(connect: &Service, installed: &Installed) -> Result<(), ShopError> {
-    for (name, mut config) in connectors(installed) {
+    let existing = connect.send(Method::Get, "/connectors?expand=status", &Value::Null)?;
+    for (name, mut config) in connectors(installed).into_iter().filter(|(name, _)| existing.get(name).is_none()) {
         config["key.converter"] = "org.apache.kafka.connect.storage.StringConverter".into();
         config["value.converter"] = "org.apache.kafka.connect.json.JsonConverter".into();
         config["value.converter.schemas.enable"] = "false".into();
