@@ -19,7 +19,7 @@ const FILES: &[(&str, &str)] = files!(
     "time.js" "sql/completion.js" "sql/editor.js" "sql/tokens.js" "pages/broker.js" "pages/configuration.js"
     "pages/connector-offsets.js" "pages/connector-skipped.js" "pages/failures.js" "pages/queries.js"
     "pages/record-search.js" "pages/resend.js" "pages/topic-empty.js" "pages/audit.js" "pages/share-group.js"
-    "internal.js" "pages/connector-classes.js"
+    "internal.js" "pages/connector-classes.js" "pages/dead-letters.js" "pages/sql-result.js" "sql/script.js"
 );
 
 pub(crate) fn respond(request: &Request) -> Response {

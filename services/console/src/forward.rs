@@ -3,6 +3,7 @@
 //! Connect and SQL get the caller's own credentials. If one of them asks for none, it would act with its own
 //! permissions for anybody, so on a cluster with an authorizer only super users reach it.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::task::{Context, Poll, ready};
@@ -18,8 +19,8 @@ use crate::call::{Call, JSON, Outcome, lines_head};
 
 /// The largest response of Connect or SQL that is not streamed.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
-/// The statements that change nothing.
-const INSPECTIONS: [&str; 4] = ["SHOW", "LIST", "DESCRIBE", "EXPLAIN"];
+/// The statements that change nothing on the server.
+const INSPECTIONS: [&str; 8] = ["SHOW", "LIST", "DESCRIBE", "EXPLAIN", "SET", "UNSET", "DEFINE", "UNDEFINE"];
 
 /// The status and the body of a response.
 pub type Reply = (u16, Box<dyn Body>);
@@ -66,8 +67,13 @@ struct Envelope {
 #[derive(Deserialize)]
 struct Statement {
     sql: String,
+    /// The server keeps no session, so the page sends what `SET` and `DEFINE` have assigned.
     #[serde(default)]
-    from_start: bool,
+    properties: BTreeMap<String, String>,
+    #[serde(default)]
+    variables: BTreeMap<String, String>,
+    /// The number of the script's last change of the catalog. Another server waits until it has that change.
+    sequence: Option<i64>,
     /// `None` is ksqlDB's.
     dialect: Option<String>,
 }
@@ -162,12 +168,13 @@ fn is_inspection(sql: &str) -> bool {
 
 impl Statement {
     fn request(&self, path: &str) -> Request {
-        let reset = if self.from_start { "earliest" } else { "latest" };
-        let properties = if path == "/ksql" { json!({}) } else { json!({"auto.offset.reset": reset}) };
-        let body = match &self.dialect {
-            Some(dialect) => json!({"sql": self.sql, "dialect": dialect}),
-            None => json!({"sql": self.sql, "properties": properties}),
-        };
+        let body = json!({
+            "sql": self.sql,
+            "dialect": self.dialect,
+            "properties": self.properties,
+            "sessionVariables": self.variables,
+            "commandSequenceNumber": self.sequence,
+        });
         Request::new(Method::Post, path).with_body(JSON, body.to_string())
     }
 }

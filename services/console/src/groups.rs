@@ -9,7 +9,7 @@ use highwater_client_machine::{Isolation, Target};
 use highwater_metadata::OFFSETS_TOPIC;
 use highwater_metadata::lag::{self, GapSearch, RECORDS_END};
 use highwater_rest::Failure;
-use highwater_security::acl::ResourceType;
+use highwater_security::acl::{Operation, ResourceType};
 use highwater_wire::describe_groups::{self, LastRebalance};
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe, share_group_describe};
@@ -95,7 +95,11 @@ pub(crate) async fn list(call: &Call) -> Outcome {
 pub(crate) async fn describe(call: &Call) -> Outcome {
     let id = call.name()?;
     if let Some(found) = share_groups::find(call, id).await? {
-        let mut group = json!(Membership::of_share_group(found));
+        let membership = Membership::of_share_group(found);
+        let mut group = json!(membership);
+        if membership.operations.contains(&Operation::DescribeConfigs.to_string()) {
+            group["dead_letters"] = json!(share_groups::dead_letter_topic(call, id).await?);
+        }
         group["is_share"] = true.into();
         group["offsets"] = share_groups::partitions(call, id).await?;
         add_history(&mut group, id, &Activity::of_group(call, id).await?);

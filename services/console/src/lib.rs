@@ -27,6 +27,7 @@ mod search;
 mod share_groups;
 mod topics;
 mod transactions;
+mod uncommitted;
 
 use std::rc::Rc;
 use std::sync::Arc;

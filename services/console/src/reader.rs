@@ -24,9 +24,13 @@ pub(crate) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Begins at an offset, or at the log start offset if that is higher.
     pub fn new(call: &'a Call, partition: &'a TopicPartition, start: Offset) -> Self {
+        Self::with_isolation(call, partition, start, Isolation::ReadUncommitted)
+    }
+
+    pub fn with_isolation(call: &'a Call, partition: &'a TopicPartition, start: Offset, isolation: Isolation) -> Self {
         let mut config = client_config(&**call.host());
         config.client_id = CONSOLE_CLIENT_ID.to_owned();
-        config.consumer.isolation = Isolation::ReadUncommitted;
+        config.consumer.isolation = isolation;
         config.consumer.out_of_range = OutOfRange::Earliest;
         config.consumer.fetch_sessions = false;
 

@@ -24,11 +24,15 @@ use crate::reader::Reader;
 /// How long requests are retried without progress.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+/// Names a checkbox of the dialog in `web/pages/share-group.js`.
+const SKIP_ADVICE: &str = "To continue, select “Skip what has been deleted”.";
 
 #[derive(Deserialize)]
 struct Redrive {
     group: String,
     from_beginning: bool,
+    #[serde(default)]
+    skips_deleted: bool,
 }
 
 struct ConsoleDriver<'a> {
@@ -48,12 +52,12 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
 }
 
 async fn respond(call: &Call, stream: &mut dyn Stream, is_dry_run: bool) -> Result<(), Failure> {
-    let Redrive { group, from_beginning } = call.body()?;
+    let Redrive { group, from_beginning, skips_deleted } = call.body()?;
     // Otherwise even a preview could create the offsets topic.
     groups::locate(call, &group).await?;
 
     let options =
-        Options { group: &group, is_dry_run, from_beginning, copies_at: None, skips_deleted: false, timeout: TIMEOUT };
+        Options { group: &group, is_dry_run, from_beginning, copies_at: None, skips_deleted, timeout: TIMEOUT };
     let mut driver = ConsoleDriver { call, session: call.session()?, stream, written_at: None };
     let mut report = Report::default();
     let outcome = highwater_redrive::run(&mut driver, options, &mut report).await.map_err(failure_of);
@@ -129,10 +133,15 @@ impl Timer for ConsoleDriver<'_> {
 }
 
 fn failure_of(RedriveError { action, cause }: RedriveError) -> Failure {
-    let error_code = match &cause {
-        Cause::Rejected(code) => Failure::of_kafka(*code, None).error_code,
-        Cause::Call(_) | Cause::Busy | Cause::Unwritten(_) | Cause::Stopped => 503,
-        Cause::Deleted | Cause::LettersDeleted(..) | Cause::NoCopy(_) | Cause::UnreadTopic(_) | Cause::Other(_) => 422,
+    let (error_code, reason) = match &cause {
+        Cause::Rejected(code) => (Failure::of_kafka(*code, None).error_code, cause.to_string()),
+        Cause::Call(_) | Cause::Busy | Cause::Unwritten(_) | Cause::Stopped => (503, cause.to_string()),
+        Cause::UnreadTopic(_) | Cause::Other(_) => (422, cause.to_string()),
+        // The messages of these name flags of the command line.
+        Cause::Deleted | Cause::NoCopy(_) => (422, format!("a letter's record has been deleted. {SKIP_ADVICE}")),
+        Cause::LettersDeleted(partition, offset) => {
+            (422, format!("the letters below offset {offset} of {partition} were deleted unread. {SKIP_ADVICE}"))
+        }
     };
-    Failure::new(error_code, format_args!("Cannot {action}: {cause}"))
+    Failure::new(error_code, format_args!("Cannot {action}: {reason}"))
 }

@@ -8,7 +8,7 @@ use self::Effect::{Changes, Reads, Varies};
 use crate::call::{Call, JSON, Outcome};
 use crate::{
     access, activity, audit, brokers, cluster, emptying, forward, groups, offsets, redrive, search, share_groups,
-    topics, transactions,
+    topics, transactions, uncommitted,
 };
 
 /// A handler that returns a complete response.
@@ -67,6 +67,7 @@ pub(crate) const API: Api<Operation> = Api {
         route!(Get "topic/configs", Reads, topics::configs),
         route!(Post "topic/empty", Changes, emptying::run),
         route!(Post "search", Reads, streamed search::run),
+        route!(Post "search/uncommitted", Reads, streamed uncommitted::find),
         route!(Get "groups", Reads, groups::list),
         route!(Get "group", Reads, groups::describe),
         route!(Delete "group", Changes, groups::delete),

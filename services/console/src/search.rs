@@ -1,11 +1,11 @@
 //! Finds records in a topic, or follows it. The response has one JSON value in each line.
 //!
 //! A search proceeds in rounds, each of which scans a window of every partition. The windows start small, so the first
-//! hits arrive at once and from all partitions, and grow while hits are rare. A search for the newest records moves its
-//! windows backwards.
+//! hits arrive at once, and grow while hits are rare. A search for the newest records moves its windows backwards. The
+//! hits are [merged](merge) by time.
 //!
 //! Invariants:
-//! * It holds one fetch from each broker, and at most one shortened record for each partition beyond its limit.
+//! * It holds one fetch from each broker, and the shortened records that wait in the merge.
 //! * The cursor at its end continues it without a gap or a repetition.
 //! * A record that may match but cannot be decoded is reported as *unsearched*.
 
@@ -14,11 +14,12 @@ mod criteria;
 mod decoding;
 mod filter;
 mod gaps;
+mod merge;
 mod row;
 mod scanner;
 mod text;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::ops::Range;
 use std::rc::Rc;
@@ -40,13 +41,12 @@ use serde_json::{Value, json};
 
 use self::decoding::Decodings;
 use self::filter::{Filter, Verdict};
+use self::merge::{Merge, Repeated, Window};
 use crate::call::{Call, lines_head};
 use crate::{offsets, topics};
 
 /// The most records that one request returns, unless it follows.
 const LIMIT_MAX: usize = 500;
-/// The most offsets in the windows of one round. A backward round reports its hits only at its end.
-const ROUND_OFFSETS_MAX: usize = 200_000;
 /// The largest key and value of a record that is returned whole.
 const WHOLE_BYTES_MAX: usize = 8 << 20;
 /// The size of a fetch for that one record, unless its batch is larger. It counts against the caller's quota.
@@ -62,7 +62,8 @@ struct Query {
     topic: String,
     partition: Option<i32>,
     from: Start,
-    /// The offset at which to continue in each partition, from the last line of this search's previous response.
+    /// The offset at which to continue in each partition, from the last line of this search's previous response. A
+    /// search that follows has its `starts` in its first line instead.
     cursor: Option<BTreeMap<i32, i64>>,
     #[serde(flatten)]
     texts: filter::Texts,
@@ -97,36 +98,13 @@ struct Search<'a> {
     decoder: Decoder,
     stream: &'a mut dyn Stream,
     has_begun: bool,
-    /// What has yet to be scanned.
-    left: Ranges,
     /// The offsets that there were to scan, and those that have been.
     total: i64,
     scanned: i64,
-    hits: usize,
     unsearched: usize,
     /// The position of the last unsearched record, and the reason.
     last_unsearched: Value,
     report_at: Instant,
-}
-
-/// One partition in one round.
-struct Window {
-    /// What has yet to be scanned.
-    offsets: Range<i64>,
-    /// Where it began.
-    start: i64,
-    has_records: bool,
-    /// The newest hits of a backward search.
-    kept: VecDeque<Hit>,
-    hits: usize,
-    unsearched: usize,
-}
-
-struct Hit {
-    offset: i64,
-    line: Bytes,
-    /// The unsearched records before it in its window.
-    unsearched_before: usize,
 }
 
 enum Interruption {
@@ -138,10 +116,10 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
     let mut query: Query = call.body()?;
     query.limit = query.limit.clamp(1, if query.is_whole { 1 } else { LIMIT_MAX });
     let filter = Filter::new(&query.texts, query.decoders)?;
-    let left = query.ranges(call).await?;
+    let ranges = query.ranges(call).await?;
 
     let mut search = Search {
-        total: left.values().map(|range| range.end - range.start).fold(0, i64::saturating_add),
+        total: ranges.values().map(|range| range.end - range.start).fold(0, i64::saturating_add),
         decoder: Decoder::for_display(&call.request.caller, &query.topic),
         report_at: call.host().now().mono + PROGRESS_INTERVAL,
         call,
@@ -149,15 +127,13 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
         filter,
         stream,
         has_begun: false,
-        left,
         scanned: 0,
-        hits: 0,
         unsearched: 0,
         last_unsearched: Value::Null,
     };
 
-    let last = match search.rounds().await {
-        Ok(()) => search.summary(),
+    let last = match search.run(ranges).await {
+        Ok(summary) => summary,
         Err(Interruption::Disconnected) => return Ok(()),
         Err(Interruption::Failed(failure)) if !search.has_begun => return Err(failure),
         Err(Interruption::Failed(failure)) => json!({"error_code": failure.status, "message": failure.message}),
@@ -188,7 +164,9 @@ impl Query {
             let within = |offset: i64| offset.min(end).max(start.min(end));
 
             let range = match (self.from, &self.cursor) {
-                (Start::Live, _) => end..i64::MAX,
+                (Start::Live, None) => end..i64::MAX,
+                // A partition that the cursor lacks was added meanwhile.
+                (Start::Live, Some(cursor)) => cursor.get(&index).map_or(start, |offset| within(*offset))..i64::MAX,
                 (from, Some(cursor)) => {
                     // A cursor omits the partitions that have been scanned completely.
                     let Some(&offset) = cursor.get(&index) else { continue };
@@ -211,29 +189,35 @@ impl Query {
 }
 
 impl Search<'_> {
-    async fn rounds(&mut self) -> Result<(), Interruption> {
+    /// Returns the last line of the response.
+    async fn run(&mut self, ranges: Ranges) -> Result<Value, Interruption> {
         if self.query.from == Start::Live {
-            return self.round(i64::MAX, usize::MAX).await;
+            let starts: BTreeMap<_, _> = ranges.iter().map(|(index, range)| (index, range.start)).collect();
+            self.write(&json!({"starts": starts})).await?;
+            self.round(ranges.into_iter().map(|(index, range)| (index, Window::following(range))).collect()).await?;
+            return Ok(self.summary(&BTreeMap::new()));
         }
 
-        let mut size = 0;
-        while self.hits < self.query.limit && !self.left.is_empty() {
-            let quota = (self.query.limit - self.hits).div_ceil(self.left.len());
-            size = (4 * size).min(ROUND_OFFSETS_MAX / self.left.len()).max(quota);
-            self.round(size as i64, quota).await?;
+        let mut merge = Merge::new(ranges, self.query.from == Start::Newest, self.query.limit);
+        while let windows = merge.windows()
+            && !windows.is_empty()
+        {
+            for (index, window) in self.round(windows).await? {
+                self.close(&mut merge, index, window).await?;
+            }
+            while let Some(line) = merge.release() {
+                self.send(line).await?;
+            }
         }
-        Ok(())
+
+        let (cursor, repeated) = merge.into_cursor();
+        self.discount(&repeated);
+        Ok(self.summary(&cursor))
     }
 
-    /// Scans up to `size` offsets of each partition, for up to `quota` hits.
-    async fn round(&mut self, size: i64, quota: usize) -> Result<(), Interruption> {
-        let is_backward = self.query.from == Start::Newest;
-        let window = |left: &Range<i64>| {
-            let count = size.min(left.end - left.start);
-            let offsets = if is_backward { left.end - count..left.end } else { left.start..left.start + count };
-            Window { start: offsets.start, offsets, has_records: false, kept: VecDeque::new(), hits: 0, unsearched: 0 }
-        };
-        let mut windows: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (*index, window(left))).collect();
+    /// Scans the windows until each is complete.
+    async fn round(&mut self, mut windows: BTreeMap<i32, Window>) -> Result<BTreeMap<i32, Window>, Interruption> {
+        let mut complete = BTreeMap::new();
         let mut fetcher = self.fetcher(&windows);
 
         while !windows.is_empty() {
@@ -250,16 +234,16 @@ impl Search<'_> {
             let index = partition.index.0;
             let Some(window) = windows.get_mut(&index) else { continue };
             if let Some(backlog) = backlog {
-                self.scan(&mut fetcher, window, backlog, quota).await?;
+                self.scan(&mut fetcher, window, backlog).await?;
             }
             self.advance(window, position);
 
-            if window.offsets.is_empty() || !is_backward && window.hits == quota {
+            if window.is_complete() {
                 fetcher.submit([Operation::Unassign(partition)]);
-                self.close(index, windows.remove(&index).expect("it was just used")).await?;
+                complete.extend(windows.remove_entry(&index));
             }
         }
-        Ok(())
+        Ok(complete)
     }
 
     /// A new consumer for one round, so that a late fetch response of the previous round cannot reach this one.
@@ -281,21 +265,19 @@ impl Search<'_> {
         let mut fetcher = Fetcher::new(&self.call.proxy, &self.call.request.caller, &config);
         fetcher.submit(windows.iter().map(|(index, window)| Operation::Assign {
             partition: TopicPartition::new(&self.query.topic, PartitionIndex(*index)),
-            from: Position::Offset(Offset(window.start)),
+            from: Position::Offset(Offset(window.offsets.start)),
         }));
         fetcher
     }
 
-    /// Searches fetched records. A forward search sends its hits at once, and a backward one keeps the newest.
+    /// Searches fetched records. A search that follows sends its hits at once.
     async fn scan(
         &mut self,
         fetcher: &mut Fetcher,
         window: &mut Window,
         mut backlog: Backlog,
-        quota: usize,
     ) -> Result<(), Interruption> {
-        let is_backward = self.query.from == Start::Newest;
-        while !window.offsets.is_empty() && (is_backward || window.hits < quota) {
+        while !window.is_complete() {
             fetcher.wait_for_client(self.stream, &mut backlog).await.map_err(|_| Interruption::Disconnected)?;
             let Some(record) = backlog.next(&self.call.proxy).await? else { break };
             let is_inside = window.offsets.contains(&record.offset);
@@ -303,7 +285,7 @@ impl Search<'_> {
             if !is_inside {
                 continue;
             }
-            window.has_records = true;
+            window.note_record(record.timestamp);
 
             let index = backlog.partition().index.0;
             let at_record = |failure: Failure| failure.at_record(backlog.partition(), record.offset);
@@ -313,14 +295,10 @@ impl Search<'_> {
             }
 
             let line = self.line_of(index, &record).await.map_err(at_record)?;
-            window.hits += 1;
-            if is_backward {
-                if window.hits > quota {
-                    window.kept.pop_front();
-                }
-                window.kept.push_back(Hit { offset: record.offset, line, unsearched_before: window.unsearched });
+            if self.query.from == Start::Live {
+                self.send(line).await?;
             } else {
-                self.hit(line).await?;
+                window.add_hit(record.offset, record.timestamp, line);
             }
         }
         Ok(())
@@ -371,37 +349,30 @@ impl Search<'_> {
         window.offsets.start = position;
     }
 
-    /// Takes what a window has covered out of what is left. Hits that it has dropped are found again.
-    async fn close(&mut self, index: i32, window: Window) -> Result<(), Interruption> {
-        let left = self.left.get_mut(&index).expect("a window is part of what is left");
+    /// Passes a window to the merge. After one without records, it skips the gap that may follow.
+    async fn close(&mut self, merge: &mut Merge, index: i32, window: Window) -> Result<(), Interruption> {
+        let has_records = window.has_records();
+        self.discount(&merge.close(index, window));
+
+        let left = merge.left(index);
+        if has_records || left.start >= left.end {
+            return Ok(());
+        }
+
+        let partition = TopicPartition::new(&self.query.topic, PartitionIndex(index));
+        let count = left.end - left.start;
         if self.query.from == Start::Newest {
-            let has_dropped_hits = window.hits > window.kept.len();
-            let oldest_kept = window.kept.front().filter(|_| has_dropped_hits);
-            left.end = oldest_kept.map_or(window.start, |hit| hit.offset);
-            self.unsearched -= oldest_kept.map_or(0, |hit| hit.unsearched_before);
-            self.scanned -= left.end - window.start;
+            left.end = gaps::records_end(self.call, &partition, left.clone()).await?;
         } else {
-            left.start = window.offsets.start;
+            left.start = gaps::next_record(self.call, &partition, left.start).await?.min(left.end);
         }
-
-        if !window.has_records && !left.is_empty() {
-            let partition = TopicPartition::new(&self.query.topic, PartitionIndex(index));
-            let count = left.end - left.start;
-            if self.query.from == Start::Newest {
-                left.end = gaps::records_end(self.call, &partition, left.clone()).await?;
-            } else {
-                left.start = gaps::next_record(self.call, &partition, left.start).await?.min(left.end);
-            }
-            self.scanned += count - (left.end - left.start);
-        }
-        if left.is_empty() {
-            self.left.remove(&index);
-        }
-
-        for hit in window.kept {
-            self.hit(hit.line).await?;
-        }
+        self.scanned += count - (left.end - left.start);
         Ok(())
+    }
+
+    fn discount(&mut self, repeated: &Repeated) {
+        self.scanned -= repeated.offsets;
+        self.unsearched -= repeated.unsearched;
     }
 
     /// The next event. Reports progress meanwhile, which is also how a browser that has gone is noticed.
@@ -434,11 +405,6 @@ impl Search<'_> {
         self.write(&self.progress()).await
     }
 
-    async fn hit(&mut self, line: Bytes) -> Result<(), Interruption> {
-        self.hits += 1;
-        self.send(line).await
-    }
-
     async fn write(&mut self, line: &Value) -> Result<(), Interruption> {
         self.send(format!("{line}\n").into()).await
     }
@@ -461,9 +427,7 @@ impl Search<'_> {
         progress
     }
 
-    fn summary(&self) -> Value {
-        let edge = |left: &Range<i64>| if self.query.from == Start::Newest { left.end } else { left.start };
-        let cursor: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (index, edge(left))).collect();
+    fn summary(&self, cursor: &BTreeMap<i32, i64>) -> Value {
         let cursor = (!cursor.is_empty()).then_some(cursor);
 
         let mut summary = self.progress();

@@ -1,15 +1,17 @@
 //! The offsets and the settings of share groups.
 
+use highwater_client_machine::Isolation;
 use highwater_client_machine::admin::configs::Resource;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::admin::share_groups::{self, Backlog};
 use highwater_client_machine::admin::{self, error_of};
-use highwater_metadata::{OFFSETS_TOPIC, features};
+use highwater_metadata::{Image, OFFSETS_TOPIC, features};
 use highwater_rest::Failure;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsResponseGroup;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::share_group_describe::DescribedGroup;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::call::{Call, Outcome, ok, only};
@@ -22,6 +24,16 @@ struct ConfigChange {
     key: String,
     /// `None` restores the default.
     value: Option<String>,
+}
+
+/// Where a group's dead letters go.
+#[derive(Serialize)]
+pub(crate) struct DeadLetterTopic {
+    name: String,
+    /// Why it takes no letters, as far as the caller may know.
+    obstacle: Option<&'static str>,
+    /// The letters of all groups in it, if they can be counted.
+    letters: Option<i64>,
 }
 
 /// The group with its members and the caller's permissions; `None` unless it is a share group.
@@ -62,6 +74,38 @@ pub(crate) async fn partitions(call: &Call, id: &str) -> Result<Value, Failure> 
         })
     });
     Ok(described.collect())
+}
+
+/// The group's dead-letter topic, if it has one. The caller must be permitted to describe the group's configuration.
+pub(crate) async fn dead_letter_topic(call: &Call, id: &str) -> Result<Option<DeadLetterTopic>, Failure> {
+    let configured = call.host().image().share_config(id).dead_letter_topic.clone();
+    let Some(name) = configured.filter(|name| !name.is_empty()) else { return Ok(None) };
+
+    let topics = [only(topics::metadata(call, admin::topics::describe([&name])).await?)?];
+    let error = error_of(topics[0].error_code);
+    let may_describe = error != Some(ErrorCode::TopicAuthorizationFailed);
+    let obstacle = obstacle_to_letters(&call.host().image(), &name).filter(|_| may_describe);
+
+    let starts = offsets::list(call, &topics, EARLIEST, Isolation::ReadUncommitted).await?;
+    let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
+    let sizes = topics[0].partitions.iter().map(|partition| {
+        let key = (name.clone(), partition.partition_index);
+        Some(ends.get(&key)? - starts.get(&key)?)
+    });
+    let letters = sizes.sum::<Option<i64>>().filter(|_| error.is_none());
+    Ok(Some(DeadLetterTopic { name, obstacle, letters }))
+}
+
+/// Why a topic takes no dead letters of any group. The brokers report that only once a letter waits.
+fn obstacle_to_letters(image: &Image, name: &str) -> Option<&'static str> {
+    match image.topic(name) {
+        None if image.share_settings().creates_dead_letter_topics => None,
+        None => Some("it does not exist. Create it with errors.deadletterqueue.group.enable=true"),
+        Some(topic) if !topic.config.takes_dead_letters => Some("it needs errors.deadletterqueue.group.enable=true"),
+        Some(topic) if topic.config.cleanup_policy.compact => Some("it is compacted"),
+        Some(topic) if topic.config.schema_validation.is_some() => Some("it validates schemas"),
+        Some(_) => None,
+    }
 }
 
 /// The start offsets, with the metadata of the group's topics that the caller may describe.

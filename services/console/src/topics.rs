@@ -71,6 +71,7 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         })
     });
     ok(&json!({
+        "id": topic.topic_id.to_string(),
         "operations": operations(ResourceType::Topic, topic.topic_authorized_operations),
         "is_internal": topic.is_internal,
         "partitions": partitions.collect::<Value>(),

@@ -107,16 +107,44 @@ export function path(parts, ...values) {
  * @returns {AsyncGenerator<any>}
  */
 export async function* stream(route, body, signal) {
+  for await (const text of lines(route, body, signal)) yield parseLine(text);
+}
+
+/**
+ * The same without parsing the lines.
+ * @param {string} route
+ * @param {unknown} body
+ * @param {AbortSignal} [signal]
+ * @returns {AsyncGenerator<string>}
+ */
+export async function* lines(route, body, signal) {
   const reader = (await send("POST", route, body, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (let chunk = await reader?.read(); chunk?.value !== undefined; chunk = await reader?.read()) {
-    const lines = (rest + chunk.value).split("\n");
-    rest = lines.pop() ?? "";
-    for (const value of lines.filter(Boolean).map(parseExact)) {
-      if (value.error_code) throw new ApiError(value.error_code, value.message);
-      yield value;
+  const read = () =>
+    reader?.read().catch(() => {
+      throw new ApiError(0, "The connection to the broker was lost.");
+    });
+
+  try {
+    let rest = "";
+    for (let chunk = await read(); chunk?.value !== undefined; chunk = await read()) {
+      const texts = (rest + chunk.value).split("\n");
+      rest = texts.pop() ?? "";
+      yield* texts.filter(Boolean);
     }
+  } finally {
+    // A caller that has seen enough ends the request.
+    reader?.cancel().catch(() => {});
   }
+}
+
+/**
+ * The value in a line of a streamed response. One that is an error is thrown.
+ * @param {string} text
+ */
+export function parseLine(text) {
+  const value = parseExact(text);
+  if (value.error_code) throw new ApiError(value.error_code, value.message);
+  return value;
 }
 
 /** @param {unknown} error */

@@ -10,7 +10,7 @@ import { h } from "./dom.js";
 export function saveCsv(name, rows) {
   const cell = (/** @type {string | number | null} */ value) => {
     const text = String(value ?? "");
-    const isFormula = /^(\s*[=+\-@＝＋－＠]|[\t\r\n])/.test(text) && !/^-\d+(\.\d+)?$/.test(text);
+    const isFormula = /^(\s*[=+\-@＝＋－＠]|[\t\r\n])/.test(text) && !/^-\d+(\.\d+)?(e[+-]?\d+)?$/i.test(text);
     return value === null ? "" : `"${isFormula ? "'" : ""}${text.replaceAll('"', '""')}"`;
   };
   // Excel reads UTF-8 only after a byte order mark.

@@ -20,9 +20,13 @@ export function isInternalTopic(name) {
   return name.startsWith("_") || name.endsWith("ksql_processing_log") || CONNECT_TOPICS.includes(name);
 }
 
-/** @param {string} name */
-export function isInternalGroup(name) {
-  return name.startsWith("_");
+/**
+ * A redrive keeps its position in the share group `GROUP.redrive`.
+ * @param {string} name
+ * @param {string} [type] If it is unknown, the name decides.
+ */
+export function isInternalGroup(name, type = "share") {
+  return name.startsWith("_") || (type === "share" && name.endsWith(".redrive"));
 }
 
 /** @param {string} id */

@@ -19,6 +19,7 @@ const STATES = {
   dead: "bad",
   paused: "warning",
   restarting: "warning",
+  stalled: "warning",
   unassigned: "warning",
   preparingrebalance: "warning",
   completingrebalance: "warning",

@@ -112,7 +112,7 @@ await check(async () => {
       await user.open("topics/cells/records?from=oldest", "9 records");
       const lines = (await user.download("Export CSV", "cells.csv")).trim().split("\r\n").slice(1);
       assert.deepEqual(
-        lines.map((line) => /,,"(.*)","\[\]"$/.exec(line)[1]),
+        lines.map((line) => /,,"(.*)","\[\]",,"\w+"$/.exec(line)[1]),
         [...FORMULAS.map((it) => `'${it}`), "-5", 'a""b', long],
       );
       await user.open("sql");
@@ -180,6 +180,13 @@ await check(async () => {
           address,
         );
       }
+      await reader.open("sql");
+      await reader.fill({
+        Statement: "SET 'auto.offset.reset' = 'earliest'; SHOW QUERIES; SELECT * FROM orders LIMIT 1;",
+      });
+      await reader.click("Run");
+      await reader.sees("3 of 3 statements done.");
+
       const changes = [
         ["POST", "topic/empty?name=orders", {}],
         ["DELETE", "group?name=nightly-report"],

@@ -61,7 +61,7 @@ await check(async () => {
     async "a damaged record counts only for the page that covers it"() {
       const prefix = await createTopic("damaged", "AVRO", '"int"');
       for (const byte of [14, 0x80, 14, 0x80, 2]) produce("damaged", prefix, [byte]);
-      assert.deepEqual(await search("damaged", "7"), { offsets: [0, 2], unsearched: 2 });
+      assert.deepEqual(await search("damaged", "7"), { offsets: [2, 0], unsearched: 2 });
       assert.deepEqual(await search("damaged", "7", 1), { offsets: [2], unsearched: 1 });
     },
 

@@ -241,6 +241,9 @@ await check(async () => {
       await reader.click("Review");
       await send(3, reader);
       await reader.sees("3 of 3 records written to partial.");
+
+      platform.cli(["acl", "create", "--principal", "reader", "--operation", "Write", "--topic", "mixed"]);
+      await until("the new permission", async () => (await reader.controls()).includes("Produce"));
     },
 
     async "a partition or a topic is emptied, and a compacted topic says what it needs"() {

@@ -94,6 +94,7 @@ def console(own, other):
         (f"GET /console/api/topic/configs?name={topic}", None, topic),
         (f"POST /console/api/topic/empty?name={topic}", {}, topic),
         ("POST /console/api/search", {"topic": topic, "from": "oldest", "limit": 10}, topic),
+        ("POST /console/api/search/uncommitted", {"topic": topic, "partition": 0, "offsets": [0]}, topic),
         (f"GET /console/api/group?name={group}", None, group),
         (f"POST /console/api/group/offsets?name={group}", [reset], group),
         (f"DELETE /console/api/group?name={group}", None, group),

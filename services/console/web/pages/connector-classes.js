@@ -25,24 +25,19 @@ const PURPOSES = new Map([
   ["SpoolDirSchemaLessJsonSource", "Read a folder of JSON files as text"],
 ]);
 
-/** The classes that are only another name for a class, with the same keys. */
-const SYNONYMS = new Map([
-  ["io.aiven.connect.jdbc.JdbcSinkConnector", "io.confluent.connect.jdbc.JdbcSinkConnector"],
-  ["io.aiven.connect.jdbc.JdbcSourceConnector", "io.confluent.connect.jdbc.JdbcSourceConnector"],
-  [
-    "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector",
-    "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
-  ],
-]);
-
 /**
- * The plug-ins to offer: each under one name, in the order of their purposes.
+ * One plug-in for each purpose, in the order of the purposes. The others exist to take the configurations of other
+ * vendors' connectors. Confluent's keys are the most widely known.
  * @param {{class: string, type: string}[]} plugins
  */
 export function offered(plugins) {
-  return plugins
-    .filter((plugin) => !plugins.some((other) => other.class === SYNONYMS.get(plugin.class)))
-    .sort((a, b) => purposeOf(a.class).localeCompare(purposeOf(b.class)));
+  const rank = (/** @type {{class: string}} */ plugin) => Number(!plugin.class.startsWith("io.confluent."));
+  const purpose = (/** @type {{class: string}} */ plugin) => purposeOf(plugin.class);
+  // Two classes that are not built in may differ in nothing but their package.
+  const isBuiltIn = (/** @type {{class: string}} */ plugin) => purpose(plugin) !== simpleClass(plugin.class);
+
+  const sorted = plugins.toSorted((a, b) => purpose(a).localeCompare(purpose(b)) || rank(a) - rank(b));
+  return sorted.filter((plugin, at) => at === 0 || !isBuiltIn(plugin) || purpose(plugin) !== purpose(sorted[at - 1]));
 }
 
 /** @param {string} name */

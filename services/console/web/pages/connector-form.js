@@ -9,6 +9,7 @@ import {
   banner,
   button,
   card,
+  code,
   field,
   heading,
   input,
@@ -17,7 +18,7 @@ import {
   textarea,
   valuesOf,
 } from "../widgets.js";
-import { mayAlterConnector, showsObstacle } from "./connector.js";
+import { mayAlterConnector, problems, showsObstacle } from "./connector.js";
 import { offered, purposeOf } from "./connector-classes.js";
 
 /** @import { View } from "../view.js" */
@@ -40,11 +41,10 @@ export async function connectorFormPage(view, existing) {
   if (!(await mayAlterConnector(view, existing)))
     throw new ApiError(403, "You may not create or change this connector.");
   if (existing === undefined && !view.param("class")) return chooseClass(view);
-  /** @type {Record<string, string>} */
-  const initial =
+  const { initial, revision, failures } =
     existing === undefined
-      ? { "connector.class": view.param("class") }
-      : await forward("connect", "GET", path`/connectors/${existing}/config`);
+      ? { initial: { "connector.class": view.param("class") }, revision: undefined, failures: [] }
+      : await readConnector(existing);
   const kind = initial["connector.class"];
   /** @type {(config: object) => Promise<Validation>} */
   const validate = (config) => forward("connect", "PUT", path`/connector-plugins/${kind}/config/validate`, config);
@@ -54,6 +54,7 @@ export async function connectorFormPage(view, existing) {
   /** @type {Validation | undefined} */
   let checked;
   let problem = "";
+  let hasConflict = false;
 
   const submit = async (/** @type {HTMLFormElement} */ form, /** @type {boolean} */ saves) => {
     const config = configOf(initial, others, valuesOf(form));
@@ -61,14 +62,17 @@ export async function connectorFormPage(view, existing) {
       [checked, problem] = [await validate(config), ""];
       if (saves && checked.error_count === 0) {
         if (existing === undefined) await forward("connect", "POST", "/connectors", { name: config.name, config });
-        else await forward("connect", "PUT", path`/connectors/${existing}/config`, config);
+        else await forward("connect", "PUT", configPath(existing, revision), config);
         notify(`Saved ${config.name}.`);
         view.go(address(existing === undefined ? ["connectors"] : ["connectors", existing]));
       }
     } catch (error) {
       problem = messageOf(error);
+      hasConflict = existing !== undefined && error instanceof ApiError && error.status === 409;
     }
+
     view.update();
+    for (const invalid of form.querySelectorAll("[aria-invalid]")) invalid.closest("details")?.setAttribute("open", "");
   };
 
   const control = (/** @type {Key} */ key) =>
@@ -78,8 +82,10 @@ export async function connectorFormPage(view, existing) {
       checked?.configs.find((it) => it.definition.name === key.definition.name)?.value.errors ?? [],
       existing !== undefined,
     );
-  const isMain = (/** @type {Key} */ { definition, value }) =>
-    definition.required || definition.name === "topics" || definition.name in initial || value.errors.length > 0;
+  // A failure often names the keys that would repair it. A key without a dot could be any word.
+  const named = new Set(failures.join(" ").match(/\w+(?:\.\w+)+|\w+(?==)/g));
+  const isMain = (/** @type {Key} */ { definition: { name, required }, value }) =>
+    required || name === "topics" || name in initial || named.has(name) || value.errors.length > 0;
   const rest = keys.filter((it) => !isMain(it));
   // The class's own keys come after the common ones, and matter most.
   const groups = [...new Set(rest.map((it) => it.definition.group))].reverse();
@@ -95,6 +101,7 @@ export async function connectorFormPage(view, existing) {
     h(
       "form",
       { class: "page", onsubmit },
+      failures.map((failure) => banner("bad", h("strong", {}, "The connector does not work"), code(failure))),
       card("Main keys", h("div", { class: "keys" }, keys.filter(isMain).map(control))),
       h(
         "div",
@@ -124,7 +131,7 @@ export async function connectorFormPage(view, existing) {
           ),
         ),
       ),
-      h("div", { role: "status" }, problem ? banner("bad", problem) : checked && verdict(checked)),
+      h("div", { role: "status" }, problem ? problemBanner(problem, hasConflict) : checked && verdict(checked)),
       h(
         "div",
         { class: "actions" },
@@ -135,23 +142,53 @@ export async function connectorFormPage(view, existing) {
   ]);
 }
 
+/**
+ * @param {string} name
+ * @returns {Promise<{initial: Record<string, string>, revision?: number, failures: string[]}>}
+ */
+async function readConnector(name) {
+  const [{ config, revision }, status] = await Promise.all([
+    forward("connect", "GET", path`/connectors/${name}?expand=revision`),
+    forward("connect", "GET", path`/connectors/${name}/status`),
+  ]);
+  return { initial: config, revision, failures: problems(status) };
+}
+
+/**
+ * With a revision, Connect rejects the change if the connector has been edited or deleted since.
+ * @param {string} name
+ * @param {number} [revision] Workers before 0.2.0 have none.
+ */
+function configPath(name, revision) {
+  return path`/connectors/${name}/config` + (revision === undefined ? "" : `?revision=${revision}`);
+}
+
+/**
+ * @param {string} problem
+ * @param {boolean} hasConflict
+ */
+function problemBanner(problem, hasConflict) {
+  if (!hasConflict) return banner("bad", problem);
+  const reload = button("Discard these changes and reload", () => location.reload());
+  return banner("bad", `Nothing was saved. ${problem}. `, reload);
+}
+
 /** @param {View} view */
 async function chooseClass(view) {
-  const plugins = offered(await forward("connect", "GET", "/connector-plugins"));
+  /** @type {{class: string, type: string}[]} */
+  const all = await forward("connect", "GET", "/connector-plugins");
+  const plugins = offered(all);
+  const formOf = (/** @type {{class: string}} */ plugin) => address(["connector-form"], { class: plugin.class });
+  const others = all
+    .filter((plugin) => !plugins.includes(plugin))
+    .map((plugin) => h("p", { class: "note" }, h("a", { class: "name", href: formOf(plugin) }, plugin.class)));
   const choices = (/** @type {string} */ type) =>
     h(
       "div",
       { class: "choices" },
       plugins
         .filter((it) => it.type === type)
-        .map((it) =>
-          h(
-            "a",
-            { href: address(["connector-form"], { class: it.class }) },
-            h("strong", {}, purposeOf(it.class)),
-            h("small", {}, it.class),
-          ),
-        ),
+        .map((it) => h("a", { href: formOf(it) }, h("strong", {}, purposeOf(it.class)), h("small", {}, it.class))),
     );
   view.show(() => [
     heading("Create connector", {
@@ -160,6 +197,8 @@ async function chooseClass(view) {
     }),
     card("Sources write to topics", choices("source")),
     card("Sinks read from topics", choices("sink")),
+    others.length > 0 &&
+      h("div", { class: "card" }, h("details", {}, h("summary", {}, "The same with other vendors' keys"), others)),
   ]);
 }
 
@@ -194,8 +233,13 @@ function keyField({ definition, value }, initial, errors, exists) {
         });
   return field(required ? `${name} (required)` : name, control, [
     errors.length > 0 && h("strong", { class: "error" }, errors.join(" "), " "),
-    documentation,
+    ...withCode(documentation ?? ""),
   ]);
+}
+
+/** @param {string} text With code between backticks. */
+function withCode(text) {
+  return text.split(/`([^`]*)`/).map((piece, index) => (index % 2 ? h("code", {}, piece) : piece));
 }
 
 /**

@@ -2,10 +2,11 @@
 
 import { allowed, stream } from "../api.js";
 import { h } from "../dom.js";
-import { count, UNKNOWN } from "../format.js";
+import { count } from "../format.js";
 import { grid } from "../table.js";
 import { timestamp } from "../time.js";
 import { address, card, empty, stats } from "../widgets.js";
+import { causeOf, contextOf, originOf, recordLink, SINK_PREFIX } from "./dead-letters.js";
 import { whole } from "./record-search.js";
 import { preview } from "./records.js";
 
@@ -15,7 +16,6 @@ import { preview } from "./records.js";
 
 const TOPIC_KEY = "errors.deadletterqueue.topic.name";
 const CONTEXT_KEY = "errors.deadletterqueue.context.headers.enable";
-const CONTEXT_PREFIX = "__connect.errors.";
 const LETTERS_MAX = 50;
 
 /**
@@ -62,7 +62,7 @@ async function deadLetterCard(view, name, config) {
 
   // Several connectors may share the topic.
   const hasContext = config[CONTEXT_KEY]?.trim().toLowerCase() === "true";
-  const header = hasContext ? `${CONTEXT_PREFIX}connector.name=${name}` : "";
+  const header = hasContext ? `${SINK_PREFIX}connector.name=${name}` : "";
   const letters = view.watch(() => newestLetters(view, topic, header), { isOnce: true });
 
   return () =>
@@ -106,23 +106,10 @@ async function newestLetters(view, topic, header) {
 }
 
 /**
- * A record that was resent and has failed again has its context twice.
- * @param {TopicRecord} record
- * @param {string} key
- */
-function contextOf({ headers }, key) {
-  return headers.findLast(({ name }) => name === CONTEXT_PREFIX + key)?.value?.text;
-}
-
-/**
  * @param {string} topic
  * @param {TopicRecord[]} letters
  */
 function letterTable(topic, letters) {
-  const origin = (/** @type {TopicRecord} */ letter) => {
-    const [source, partition, offset] = ["topic", "partition", "offset"].map((key) => contextOf(letter, key));
-    return source ? recordLink(source, `${partition}:${offset}`, `${source}-${partition} at ${offset}`) : UNKNOWN;
-  };
   return grid(
     "Dead letters",
     [
@@ -130,26 +117,10 @@ function letterTable(topic, letters) {
         name: "Time",
         cell: ({ partition, offset, time }) => recordLink(topic, `${partition}:${offset}`, timestamp(time)),
       },
-      { name: "Origin", cell: origin },
-      {
-        name: "Error",
-        kind: "prose",
-        cell: (letter) => [
-          contextOf(letter, "exception.message") ?? UNKNOWN,
-          h("small", {}, contextOf(letter, "stage")),
-        ],
-      },
+      { name: "Origin", cell: originOf },
+      { name: "Error", kind: "prose", cell: causeOf },
       { name: "Value", kind: "text", cell: ({ value }) => preview(value) },
     ],
     letters,
   );
-}
-
-/**
- * @param {string} topic
- * @param {string} record Its partition and offset.
- * @param {string} label
- */
-function recordLink(topic, record, label) {
-  return h("a", { class: "name", href: address(["topics", topic, "records"], { record }) }, label);
 }

@@ -38,6 +38,8 @@ import { skippedTab } from "./connector-skipped.js";
 
 /** The kind of warning with which a worker pauses what its owner may no longer do. */
 const MISSING_PERMISSION = "missing_permission";
+/** The kind of warning of a task that runs, and makes no progress. */
+const STALLED_INPUT = "stalled_input";
 
 /**
  * Shows why there are no connectors to see, if so. Returns whether it has.
@@ -92,13 +94,23 @@ export async function topicsOf(name) {
 }
 
 /**
- * A connector whose task has failed or lacks a permission does not work, although its own state is RUNNING.
+ * A connector whose task has failed, lacks a permission or is stalled does not work, although its own state is RUNNING.
  * @param {Status} status
  */
 export function stateOf(status) {
   const { connector, tasks } = status;
   if (tasks.some((task) => task.state === "FAILED")) return "FAILED";
-  return connector.state === "RUNNING" && missingPermissions(status).length > 0 ? "PAUSED" : connector.state;
+  if (connector.state !== "RUNNING") return connector.state;
+  if (messagesOf(status, MISSING_PERMISSION).length > 0) return "PAUSED";
+  return messagesOf(status, STALLED_INPUT).length > 0 ? "STALLED" : "RUNNING";
+}
+
+/**
+ * Why a connector does not work. It is empty for one that does.
+ * @param {Status} status
+ */
+export function problems(status) {
+  return [...causes(status), ...messagesOf(status, MISSING_PERMISSION), ...messagesOf(status, STALLED_INPUT)];
 }
 
 /** @param {View} view */
@@ -125,7 +137,7 @@ export async function connectorsPage(view) {
           { name: "Purpose", cell: (it) => purposeOf(it.info.config["connector.class"]) },
           ...ownerColumn(list.data, (it) => it.status.owner),
           { name: "Tasks running", kind: "number", cell: (it) => running(it.status) },
-          { name: "Problem", kind: "text", cell: (it) => causes(it.status)[0] ?? missingPermissions(it.status)[0] },
+          { name: "Problem", kind: "text", cell: (it) => problems(it.status)[0] },
         ],
       }),
     ),
@@ -223,7 +235,7 @@ function running({ tasks }) {
 }
 
 /** @param {Status} status */
-export function causes({ connector, tasks }) {
+function causes({ connector, tasks }) {
   return [...new Set([connector, ...tasks].flatMap((it) => (it.trace ? [it.trace] : [])))];
 }
 
@@ -233,9 +245,12 @@ function warnings({ connector, tasks }) {
   return [...new Map(all.map((warning) => [warning.message, warning])).values()];
 }
 
-/** @param {Status} status */
-export function missingPermissions(status) {
-  return warnings(status).flatMap(({ kind, message }) => (kind === MISSING_PERMISSION ? [message] : []));
+/**
+ * @param {Status} status
+ * @param {string} wanted A kind of warning.
+ */
+function messagesOf(status, wanted) {
+  return warnings(status).flatMap(({ kind, message }) => (kind === wanted ? [message] : []));
 }
 
 /** @param {Status} status */

@@ -3,7 +3,7 @@
 import { h } from "../dom.js";
 import { ownerColumn, table } from "../table.js";
 import { address, banner, card, link, stateBadge } from "../widgets.js";
-import { causes, listConnectors, missingPermissions, stateOf } from "./connector.js";
+import { listConnectors, problems, stateOf } from "./connector.js";
 import { listQueries, queryState } from "./queries.js";
 
 /** @import { Child } from "../dom.js" */
@@ -39,13 +39,13 @@ export function watchFailures(view) {
 async function failedConnectors(view) {
   const statuses = (await listConnectors(view.signal)).map(({ status }) => status);
   return statuses
-    .filter((status) => stateOf(status) === "FAILED" || missingPermissions(status).length > 0)
+    .filter((status) => stateOf(status) === "FAILED" || problems(status).length > 0)
     .map((status) => ({
       kind: "Connector",
       name: () => link("connectors", status.name),
       state: () => stateBadge(stateOf(status)),
       owner: status.owner,
-      cause: causes(status)[0] ?? missingPermissions(status)[0],
+      cause: problems(status)[0],
     }));
 }
 

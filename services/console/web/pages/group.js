@@ -29,7 +29,7 @@ import {
 import { backlogStats, queueCards } from "./share-group.js";
 
 /** @import { View } from "../view.js" */
-/** @import { Backlog } from "./share-group.js" */
+/** @import { Backlog, DeadLetterTopic } from "./share-group.js" */
 /**
  * @typedef {{lag: number, lag_ms: number, rate: number}} Lag
  * @typedef {{name: string, type: string, state: string, members: number, topics: number, lag: Lag | null}} GroupRow
@@ -40,7 +40,7 @@ import { backlogStats, queueCards } from "./share-group.js";
  * @typedef {{state: string, protocol: string, assignor: string, operations: string[], members: Member[],
  *   rebalance: {time: number, reason: string} | null, series: (Lag & {time: number})[], silent: number[]}} Membership
  * @typedef {Membership & {is_share?: false, offsets: Position[]}} ConsumerGroup
- * @typedef {Membership & {is_share: true, offsets: Backlog[]}} ShareGroup
+ * @typedef {Membership & {is_share: true, offsets: Backlog[], dead_letters?: DeadLetterTopic | null}} ShareGroup
  * @typedef {ConsumerGroup | ShareGroup} Group
  * @typedef {{topic: string, partition: number, from: number | null, to: number, end: number}} Change
  */
@@ -58,7 +58,7 @@ const DESTINATIONS = [
 export async function groupsPage(view) {
   /** @type {{data: {groups: GroupRow[], silent: number[], is_incomplete: boolean}}} */
   const list = await view.poll(() => get("groups"));
-  const isInternal = (/** @type {GroupRow} */ group) => isInternalGroup(group.name);
+  const isInternal = (/** @type {GroupRow} */ group) => isInternalGroup(group.name, group.type);
   view.show(() => [
     heading("Groups"),
     incompleteList(list.data),
@@ -103,7 +103,12 @@ export async function groupPage(view, name) {
   const group = await view.poll(() => get("group", name));
   const hasSettings = group.data.is_share && group.data.operations.includes("DescribeConfigs");
   const configs = hasSettings ? await view.poll(() => get("group/configs", name)) : undefined;
+  /** @type {ReturnType<typeof dialog> | undefined} */
+  let editor;
   view.show(() => {
+    // What it may apply depends on the group's members and offsets.
+    if (editor && !editor.closed.aborted) editor.render();
+
     const { state, operations, members, rebalance, series, silent } = group.data;
     return [
       heading(name, {
@@ -113,7 +118,7 @@ export async function groupPage(view, name) {
           view.may("Delete", operations) &&
             button("Delete", () => deleteDialog(view, name, group.data), { class: "danger" }),
           view.may("Read", operations) &&
-            button("Edit offsets", () => offsetsDialog(view, name, group), { class: "primary" }),
+            button("Edit offsets", () => (editor = offsetsDialog(view, name, group)), { class: "primary" }),
         ],
       }),
       silentBrokers(silent),
@@ -159,6 +164,15 @@ function lagStats({ protocol, assignor, members, offsets, series }) {
 }
 
 /**
+ * Several members may have the same client id.
+ * @param {Member | undefined} member
+ */
+function memberName(member) {
+  if (!member) return UNKNOWN;
+  return [h("span", { class: "name" }, member.client_id), h("small", {}, member.instance_id ?? member.id)];
+}
+
+/**
  * @param {View} view
  * @param {Member[]} rows
  */
@@ -172,10 +186,7 @@ function memberTable(view, rows) {
     rows,
     none: empty("No consumer is running"),
     columns: [
-      {
-        name: "Client",
-        cell: (it) => [h("span", { class: "name" }, it.client_id), h("small", {}, it.instance_id ?? it.id)],
-      },
+      { name: "Client", cell: memberName },
       { name: "Host", cell: (it) => it.host.replace(/^\//, "") },
       { name: "Partitions", cell: assigned },
     ],
@@ -190,7 +201,7 @@ function offsetTable(view, { offsets, members }) {
   const owners = new Map(
     members.flatMap((member) =>
       Object.entries(member.assignment).flatMap(([topic, partitions]) =>
-        partitions.map((it) => [`${topic}:${it}`, member.client_id]),
+        partitions.map((it) => [`${topic}:${it}`, member]),
       ),
     ),
   );
@@ -217,10 +228,7 @@ function offsetTable(view, { offsets, members }) {
       },
       numbers("End", (it) => it.end),
       numbers("Lag", (it) => it.lag),
-      {
-        name: "Client",
-        cell: (it) => h("span", { class: "name" }, owners.get(`${it.topic}:${it.partition}`) ?? UNKNOWN),
-      },
+      { name: "Client", cell: (it) => memberName(owners.get(`${it.topic}:${it.partition}`)) },
     ],
   });
 }
@@ -233,15 +241,19 @@ function offsetTable(view, { offsets, members }) {
  */
 function offsetsDialog(view, name, group) {
   const topics = [...new Set(group.data.offsets.map((it) => it.topic))];
-  /** @type {{of: string, changes: Change[]} | undefined} */
+  /** @type {{of: string, positions: string, changes: Change[]} | undefined} */
   let preview;
+  const positions = () => group.data.offsets.map((it) => ("start" in it ? it.start : it.committed)).join();
+  // While members commit, a preview cannot be applied anyway, and stays to be read.
+  const isOutdated = () => preview && group.data.members.length === 0 && preview.positions !== positions();
   const changesFor = (/** @type {object} */ values) =>
-    preview?.of === JSON.stringify(values) ? preview.changes : undefined;
-  dialog(view, {
+    preview?.of === JSON.stringify(values) && !isOutdated() ? preview.changes : undefined;
+  return dialog(view, {
     title: `Edit offsets of ${name}`,
     isWide: true,
     content: (values) => [
       group.data.members.length > 0 && banner("warning", "Offsets can be changed only while the group has no members."),
+      isOutdated() && banner("warning", "The group's offsets have changed since the preview."),
       group.data.is_share &&
         h("p", {}, "Every record from the new offset on is delivered, even if it was finished before."),
       h(
@@ -263,8 +275,10 @@ function offsetsDialog(view, name, group) {
         partition: partition ? Number(partition) : null,
         to: to === "earliest" || to === "latest" ? to : { [to]: amount },
       };
-      const look = async () =>
-        void (preview = { of: JSON.stringify(values), changes: await call("POST", "group/preview", { name, body }) });
+      const look = async () => {
+        const changes = await call("POST", "group/preview", { name, body });
+        preview = { of: JSON.stringify(values), positions: positions(), changes };
+      };
       const changes = changesFor(values);
       if (!changes) return [{ label: "Preview", run: look }];
       const run = async () => (

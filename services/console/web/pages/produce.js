@@ -1,11 +1,12 @@
 // Writes one record, through the REST proxy.
 
-import { call, path } from "../api.js";
+import { call, forward, messageOf, path } from "../api.js";
 import { dialog } from "../dialog.js";
 import { h } from "../dom.js";
 import { checkJson, indentJson, toBase64 } from "../format.js";
-import { field, input, select, textarea } from "../widgets.js";
+import { banner, field, input, select, textarea } from "../widgets.js";
 
+/** @import { Values } from "../dialog.js" */
 /** @import { View } from "../view.js" */
 /** @import { Part, TopicRecord } from "./record-search.js" */
 /** @typedef {TopicRecord["headers"][number]} Header */
@@ -27,10 +28,13 @@ const FORMATS = [
  * @param {string} topic
  * @param {TopicRecord} [model] A record to start from.
  */
-export function produceDialog(view, topic, model) {
+export async function produceDialog(view, topic, model) {
+  const { subjects, problem } = await findSubjects(topic);
+  const hasSchema = (/** @type {string} */ part) => subjects.includes(`${topic}-${part}`);
   const formatOf = (/** @type {Part | null | undefined} */ part, /** @type {string} */ usual) =>
     part === undefined ? usual : !part ? "null" : FORMATS.some(([it]) => it === part.format) ? part.format : "schema";
-  const [keyFormat, valueFormat] = [formatOf(model?.key, "string"), formatOf(model?.value, "json")];
+  const keyFormat = formatOf(model?.key, hasSchema("key") ? "schema" : "string");
+  const valueFormat = formatOf(model?.value, hasSchema("value") ? "schema" : "json");
   const text = model?.value?.text ?? "";
   const value = ["json", "schema"].includes(valueFormat)
     ? indentJson(text)
@@ -39,6 +43,16 @@ export function produceDialog(view, topic, model) {
     : text;
   const headers = model?.headers.map(headerLine).join("\n") ?? "";
   const key = model?.key?.text ?? "";
+
+  // An input drops line breaks.
+  const hasSameKey = (/** @type {Values} */ values) => values.key === key.replace(/[\r\n]/g, "");
+  // Clients hash keys differently, so only the original shows where the records of its key are.
+  const defaultPartition = (/** @type {Values} */ values) => (model && hasSameKey(values) ? model.partition : null);
+  const schemaWarning = (/** @type {string} */ part, /** @type {string} */ format) =>
+    hasSchema(part) &&
+    ["string", "json"].includes(format) &&
+    banner("warning", `Consumers that expect the schema of ${topic}-${part} cannot read a ${part} in this format.`);
+
   dialog(view, {
     title: `Produce to ${topic}`,
     isWide: true,
@@ -49,8 +63,14 @@ export function produceDialog(view, topic, model) {
         field("Key", input("key", { value: key, disabled: values.keyFormat === "null" })),
         field("Key format", select("keyFormat", FORMATS, keyFormat)),
         field("Value format", select("valueFormat", FORMATS, valueFormat)),
-        field("Partition", input("partition", { type: "number", min: 0, placeholder: "By key" })),
+        field(
+          "Partition",
+          input("partition", { type: "number", min: 0, placeholder: partitionHint(defaultPartition(values)) }),
+        ),
       ),
+      Boolean(problem) && banner("warning", `It is unknown whether the topic has a schema. ${problem}`),
+      Boolean(values.key) && schemaWarning("key", values.keyFormat),
+      schemaWarning("value", values.valueFormat),
       field(
         "Value",
         textarea("value", value, { rows: 10, disabled: values.valueFormat === "null" }),
@@ -66,8 +86,8 @@ export function produceDialog(view, topic, model) {
       {
         label: "Produce",
         run: async () => {
-          // An input drops line breaks, and a text area turns each into a line feed.
-          const keepsKey = model && values.keyFormat === keyFormat && values.key === key.replace(/[\r\n]/g, "");
+          const keepsKey = model && values.keyFormat === keyFormat && hasSameKey(values);
+          // A text area turns each line break into a line feed.
           const keepsValue =
             model && values.valueFormat === valueFormat && values.value === value.replace(/\r\n?/g, "\n");
           // An edited part names its schema in its own bytes, and the old header would take precedence.
@@ -79,13 +99,31 @@ export function produceDialog(view, topic, model) {
             value: keepsValue
               ? copy(model.value)
               : encode("value", values.valueFormat, values.value, model?.value?.message),
-            partition: values.partition ? Number(values.partition) : null,
+            partition: values.partition ? Number(values.partition) : defaultPartition(values),
             headers: parseHeaders(values.headers, model?.headers ?? []).filter(({ name }) => !outdated.includes(name)),
           });
         },
       },
     ],
   });
+}
+
+/**
+ * The subjects that may be those of a topic. The form also works without the registry.
+ * @param {string} topic
+ * @returns {Promise<{subjects: string[], problem?: string}>}
+ */
+async function findSubjects(topic) {
+  try {
+    return { subjects: await forward("registry", "GET", path`/subjects?subjectPrefix=${topic}-`) };
+  } catch (error) {
+    return { subjects: [], problem: messageOf(error) };
+  }
+}
+
+/** @param {number | null} partition */
+function partitionHint(partition) {
+  return partition === null ? "By key" : `${partition}, as the original`;
 }
 
 /**

@@ -3,7 +3,7 @@
 import { dialog, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { saveCsv, saveJsonLines } from "../export.js";
-import { bytes, count } from "../format.js";
+import { bytes, count, counted } from "../format.js";
 import { grid } from "../table.js";
 import { parseTime, timestamp } from "../time.js";
 import {
@@ -17,14 +17,17 @@ import {
   field,
   input,
   json,
+  notify,
   select,
   timeField,
   valuesOf,
 } from "../widgets.js";
+import { causeOf, isDeadLetter, originOf } from "./dead-letters.js";
 import { produceDialog } from "./produce.js";
-import { RECORDS_MAX, Search, whole } from "./record-search.js";
+import { committedRecord, RECORDS_MAX, Search, whole } from "./record-search.js";
 import { resendDialog, resendManyDialog } from "./resend.js";
 
+/** @import { Column } from "../table.js" */
 /** @import { View } from "../view.js" */
 /** @import { Part, TopicRecord } from "./record-search.js" */
 /** @import { Topic } from "./topic.js" */
@@ -63,10 +66,11 @@ const DECODERS = [
  */
 export function recordsTab(view, name, topic) {
   let search = new Search(view, name);
+  let topicId = topic.data.id;
   const again = () => {
-    search.stop();
+    search.discard();
     search = new Search(view, name);
-    search.run();
+    search.start();
   };
   const restart = (/** @type {HTMLFormElement} */ form) => {
     const values = valuesOf(form);
@@ -83,9 +87,15 @@ export function recordsTab(view, name, topic) {
       recordDialog(view, name, await whole(search.query, partition, offset, view.signal), topic.data),
     );
   };
-  search.run();
+  search.start();
   if (view.param("record")) open(view.param("record"));
   return () => {
+    // The topic was deleted and created again. A search updates the page, so it starts after this rendering.
+    if (topic.data.id !== topicId) {
+      topicId = topic.data.id;
+      queueMicrotask(again);
+    }
+
     search.dropDeleted(topic.data);
     const { state, problem, records, cursor } = search;
     const save = (/** @type {"csv" | "jsonl"} */ format) => () =>
@@ -97,10 +107,12 @@ export function recordsTab(view, name, topic) {
             search.total ? noMatch : "No records here",
             search.total ? "" : "Produce one, or follow the topic live.",
           )
-        : empty(state === "running" ? "No records yet" : "No records were found before the stop");
+        : empty(state === "stopped" ? "No records were found before the stop" : "No records yet");
     return [
       searchForm(view, topic.data, restart),
-      Boolean(problem) && banner("bad", problem),
+      Boolean(problem) && banner(state === "reconnecting" ? "warning" : "bad", problem),
+      Boolean(search.outcomeProblem) &&
+        banner("warning", `It is unknown which records are committed. ${search.outcomeProblem}`),
       search.unsearched > 0 && banner("warning", search.warning()),
       h(
         "div",
@@ -112,7 +124,7 @@ export function recordsTab(view, name, topic) {
           state === "running" &&
             search.from !== "live" &&
             h("progress", { value: search.scanned, max: search.total || 1, "aria-label": "Scanned" }),
-          state === "running" && button("Stop", () => search.stop()),
+          ["running", "reconnecting"].includes(state) && button("Stop", () => search.stop()),
           !view.session.is_read_only && resendControls(view, search),
           button("Export CSV", save("csv"), { disabled: !records.length }),
           button("Export JSON", save("jsonl"), { disabled: !records.length }),
@@ -202,6 +214,12 @@ export function preview(part) {
   return [part.problem ? badge("wrong size", "warning") : null, h("code", {}, part.text.slice(0, PREVIEW_CHARS_MAX))];
 }
 
+/** @param {TopicRecord} record */
+function outcomeBadge({ outcome }) {
+  if (outcome === "aborted") return badge("Aborted", "bad");
+  return outcome === "pending" && badge("Behind an open transaction", "warning");
+}
+
 /**
  * @param {View} view
  * @param {Search} search
@@ -221,15 +239,22 @@ function recordTable(view, search, open) {
       class: "link",
       title: "Show this record",
     });
+  // A letter without a copy of its record has nothing but headers.
+  /** @type {Column<TopicRecord>[]} */
+  const letterColumns = [
+    { name: "Origin", cell: originOf },
+    { name: "Cause", kind: "prose", cell: causeOf },
+  ];
   return h(
     "div",
     { class: "records" },
     grid(
       "Records",
       [
-        { name: "Time", cell: (it) => [selector(it), opener(it)] },
+        { name: "Time", cell: (it) => [selector(it), opener(it), outcomeBadge(it)] },
         { name: "Partition", kind: "number", cell: (it) => it.partition },
         { name: "Offset", kind: "number", cell: (it) => it.offset },
+        ...(search.records.some(isDeadLetter) ? letterColumns : []),
         { name: "Key", cell: (it) => preview(it.key) },
         { name: "Value", kind: "text", cell: (it) => preview(it.value) },
         { name: "Format", cell: (it) => it.value && badge(it.value.format) },
@@ -254,15 +279,8 @@ function recordDialog(view, name, record, { operations, is_internal }) {
       part?.problem && banner("warning", `It is shown in hexadecimal, since ${part.problem}.`),
       !part ? h("p", { class: "muted" }, "null") : isJson(part) ? json(part.text) : code(part.text),
     );
-  const edit = async () => {
-    // The form writes only the formats that are detected.
-    const hasDecoder = view.param("keyDecoder") || view.param("valueDecoder");
-    produceDialog(
-      view,
-      name,
-      hasDecoder ? await whole({ topic: name }, record.partition, record.offset, view.signal) : record,
-    );
-  };
+  // It is read without the chosen decoders, since the form writes only the formats that are detected.
+  const edit = async () => produceDialog(view, name, await committedRecord(name, record));
   dialog(view, {
     title: "Record",
     isWide: true,
@@ -306,13 +324,25 @@ function isJson(part) {
  * @param {"csv" | "jsonl"} format
  */
 async function exportAll(view, search, format) {
+  await search.runToLimit();
   const { topic } = search.query;
+  const isComplete = search.state === "done" && !search.cursor;
   const records = [];
   for (const it of search.sorted()) {
     records.push(it.is_shortened ? await whole(search.query, it.partition, it.offset, view.signal) : it);
   }
-  const headers = (/** @type {TopicRecord} */ it) =>
-    JSON.stringify(it.headers.map(({ name, value }) => ({ name, value: value?.text ?? null })));
+  if (!isComplete) {
+    notify(`The export has only the ${counted(records.length, "record")} on this page. More may match.`, {
+      isLasting: true,
+    });
+  }
+
+  const header = (/** @type {TopicRecord["headers"][number]} */ { name, value }) => ({
+    name,
+    value: value?.text ?? null,
+    format: value?.format === "binary" ? "binary" : undefined,
+  });
+  const headers = (/** @type {TopicRecord} */ it) => JSON.stringify(it.headers.map(header));
   if (format === "csv") {
     const rows = records.map((it) => [
       it.partition,
@@ -321,8 +351,11 @@ async function exportAll(view, search, format) {
       it.key?.text ?? null,
       it.value?.text ?? null,
       headers(it),
+      it.key?.format ?? null,
+      it.value?.format ?? null,
     ]);
-    return saveCsv(topic, [["partition", "offset", "time", "key", "value", "headers"], ...rows]);
+    const columns = ["partition", "offset", "time", "key", "value", "headers", "key_format", "value_format"];
+    return saveCsv(topic, [columns, ...rows]);
   }
   // Parsing the JSON of a value would round its large numbers.
   const part = (/** @type {string} */ name, /** @type {Part | null} */ it) =>

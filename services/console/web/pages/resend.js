@@ -8,7 +8,7 @@ import { h } from "../dom.js";
 import { count, counted } from "../format.js";
 import { banner, checkbox, field, input, notify, select } from "../widgets.js";
 import { sendCopy } from "./produce.js";
-import { whole } from "./record-search.js";
+import { committedRecord } from "./record-search.js";
 
 /** @import { Action, Values } from "../dialog.js" */
 /** @import { View } from "../view.js" */
@@ -62,7 +62,7 @@ class Transfer {
 
     try {
       while (this.left.length > 0 && !signal.aborted) {
-        await write(this.view, await this.#read(this.left[0]), this.target);
+        await write(this.view, this.source, this.left[0], this.target);
         this.left.shift();
         this.written++;
       }
@@ -91,28 +91,19 @@ class Transfer {
     const reason = this.problem ? `: ${this.problem.replace(/\.$/, "")}` : ", which was not sent";
     return `Stopped at offset ${offset} of partition ${partition}${reason}. Not sent after it: ${counted(later.length, "record")}.`;
   }
-
-  /** @param {TopicRecord} listed */
-  async #read({ partition, offset, time }) {
-    // A copy would turn a record of an aborted transaction into a committed one.
-    const query = { topic: this.source, is_uncommitted: false, decoders: { key: "binary", value: "binary" } };
-    const record = await whole(query, partition, offset);
-    if (record.time !== time) throw new Error("Another record is at this offset now. Search again.");
-    return record;
-  }
 }
 
 /**
  * @param {View} view
  * @param {string} source
- * @param {TopicRecord} record With its bytes.
+ * @param {TopicRecord} record
  */
 export function resendDialog(view, source, record) {
   dialog(view, {
     title: "Resend record",
     content: () => targetFields(source),
     actions: (values) => [
-      { label: "Send", run: async () => write(view, record, await targetOf(values, source, [record])) },
+      { label: "Send", run: async () => write(view, source, record, await targetOf(values, source, [record])) },
     ],
   });
 }
@@ -227,10 +218,12 @@ async function targetOf({ topic, placement, keepsTime }, source, records) {
 /**
  * Returns the notice.
  * @param {View} view
- * @param {TopicRecord} record
+ * @param {string} source
+ * @param {TopicRecord} listed
  * @param {Target} target
  */
-async function write(view, record, { topic, partitions, keepsPartition, keepsTime }) {
+async function write(view, source, listed, { topic, partitions, keepsPartition, keepsTime }) {
+  const record = await committedRecord(source, listed, { key: "binary", value: "binary" });
   if (record.headers.some(({ name }) => name.includes("\ufffd"))) {
     throw new Error("The name of a header is not valid UTF-8, so it cannot be copied exactly.");
   }

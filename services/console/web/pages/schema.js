@@ -1,6 +1,6 @@
 // The registry's subjects, their versions, and the compatibility of a new one.
 
-import { forward, path } from "../api.js";
+import { ApiError, forward, path } from "../api.js";
 import { confirm, dialog } from "../dialog.js";
 import { diff } from "../diff.js";
 import { h } from "../dom.js";
@@ -25,10 +25,13 @@ import {
   textarea,
 } from "../widgets.js";
 
+/** @import { Values } from "../dialog.js" */
+/** @import { Props } from "../dom.js" */
 /** @import { View } from "../view.js" */
 /**
+ * @typedef {{name: string, subject: string, version: number}} Reference
  * @typedef {{subject: string, version: number, id: number, schema: string, schemaType?: string,
- *   references?: {name: string, subject: string, version: number}[]}} Version
+ *   references?: Reference[]}} Version
  */
 
 const TYPES = new Map([
@@ -41,7 +44,7 @@ const LEVELS = ["BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIV
 /** @param {View} view */
 export async function schemasPage(view) {
   /** @type {{data: Version[]}} */
-  const list = await view.poll(() => forward("registry", "GET", "/schemas?latestOnly=true"));
+  const list = await view.poll(() => latestVersions(""));
   view.show(() => [
     heading("Schemas", {
       actions: !view.session.is_read_only && button("Register schema", () => versionDialog(view), { class: "primary" }),
@@ -135,6 +138,15 @@ export async function schemaPage(view, subject) {
   });
 }
 
+/**
+ * The latest version of each subject, in any context, whose name starts with a prefix.
+ * @param {string} prefix
+ * @returns {Promise<Version[]>}
+ */
+function latestVersions(prefix) {
+  return forward("registry", "GET", path`/schemas?latestOnly=true&subjectPrefix=:*:${prefix}`);
+}
+
 /** @param {Version} version */
 function typeOf({ schemaType }) {
   return TYPES.get(schemaType ?? "AVRO") ?? "";
@@ -172,7 +184,7 @@ function versionDialog(view, latest) {
   dialog(view, {
     title: latest ? `New version of ${latest.subject}` : "Register schema",
     isWide: true,
-    content: ({ schema }) => [
+    content: (values) => [
       !latest &&
         h(
           "div",
@@ -180,9 +192,9 @@ function versionDialog(view, latest) {
           field("Subject", input("subject", { required: true, placeholder: "orders-value" })),
           field("Type", select("type", [...TYPES])),
         ),
-      field("Schema", textarea("schema", latest ? readable(latest) : "", { rows: 16, required: true })),
-      verdict &&
-        verdict.of === schema &&
+      field("Schema", textarea("schema", latest ? readable(latest) : "", { rows: 14, required: true })),
+      referenceFields(latest?.references ?? [], values),
+      verdict?.of === JSON.stringify(values) &&
         h(
           "div",
           { role: "status" },
@@ -199,17 +211,18 @@ function versionDialog(view, latest) {
               ),
         ),
     ],
-    actions: ({ subject = latest?.subject ?? "", type = latest?.schemaType, schema }) => {
-      const body = { schema, schemaType: type, references: latest?.references };
+    actions: (values) => {
+      const { subject = latest?.subject ?? "", type = latest?.schemaType, schema } = values;
+      const body = { schema, schemaType: type, references: referenceRows(values).filter(isFilled) };
       const check = async () =>
         void (verdict = {
-          of: schema,
+          of: JSON.stringify(values),
           ...(await forward("registry", "POST", path`/compatibility/subjects/${subject}/versions?verbose=true`, body)),
         });
       const register = async () => {
-        const { id } = await forward("registry", "POST", path`/subjects/${subject}/versions`, body);
-        view.go(address(["schemas", subject]));
-        return `Registered with id ${id}.`;
+        const registered = await registerNew(subject, body);
+        view.go(address(["schemas", registered.subject]));
+        return `Registered with id ${registered.id}, as version ${registered.version}.`;
       };
       return [
         ...(latest ? [{ label: "Check compatibility", run: check }] : []),
@@ -217,6 +230,68 @@ function versionDialog(view, latest) {
       ];
     },
   });
+}
+
+/**
+ * Fails if the subject has the schema already. The registry then changes nothing, and responds as for a new version.
+ * @param {string} subject
+ * @param {object} body
+ * @returns {Promise<Version>}
+ */
+async function registerNew(subject, body) {
+  const before = await latestVersions(subject.replace(/^:\.[^:]*:/, ""));
+  const registered = await forward("registry", "POST", path`/subjects/${subject}/versions`, body);
+  const latest = before.find((version) => version.subject === registered.subject);
+  if (!latest || registered.version > latest.version) return registered;
+
+  throw new Error(
+    `Nothing was registered: version ${registered.version} has this schema. The latest is still ${latest.version}.`,
+  );
+}
+
+/**
+ * A row for each reference, and an empty one for the next.
+ * @param {Reference[]} initial
+ * @param {Values} values
+ */
+function referenceFields(initial, values) {
+  const entered = referenceRows(values);
+  const length = Math.max(initial.length, entered.findLastIndex(isFilled) + 1) + 1;
+  const row = (/** @type {number} */ index) => {
+    const control = (/** @type {keyof Reference} */ key, /** @type {Props} */ props) =>
+      input(`reference.${index}.${key}`, {
+        value: initial[index]?.[key],
+        required: entered[index] && isFilled(entered[index]),
+        ...props,
+      });
+    return h(
+      "div",
+      { class: "fields" },
+      field(`Reference ${index + 1}`, control("name", { placeholder: "Type name, import or URL" })),
+      field(`Subject of reference ${index + 1}`, control("subject", {})),
+      field(`Version of reference ${index + 1}`, control("version", { type: "number", min: 1 })),
+    );
+  };
+  const rows = Array.from({ length }, (_, index) => row(index));
+  return h("section", {}, rows);
+}
+
+/**
+ * @param {Values} values
+ * @returns {Reference[]}
+ */
+function referenceRows(values) {
+  const rows = [];
+  for (let index = 0; `reference.${index}.name` in values; index++) {
+    const [name, subject, version] = ["name", "subject", "version"].map((key) => values[`reference.${index}.${key}`]);
+    rows.push({ name, subject, version: Number(version) });
+  }
+  return rows;
+}
+
+/** @param {Reference} reference */
+function isFilled({ name, subject, version }) {
+  return Boolean(name || subject || version);
 }
 
 /**
@@ -243,6 +318,7 @@ function levelDialog(view, subject, level) {
         "With BACKWARD, new readers can read old records. With FORWARD, old readers can read new ones. TRANSITIVE checks against all versions.",
       ),
     actions: ({ compatibility }) => [
+      { label: "Restore default", run: () => restoreDefaultLevel(subject) },
       {
         label: "Save",
         run: async () => {
@@ -252,6 +328,24 @@ function levelDialog(view, subject, level) {
       },
     ],
   });
+}
+
+/**
+ * Returns the notice.
+ * @param {string} subject
+ */
+async function restoreDefaultLevel(subject) {
+  const target = path`/config/${subject}`;
+  const own = await forward("registry", "GET", target).catch((error) => {
+    if (error instanceof ApiError && error.status === 404) return undefined;
+    throw error;
+  });
+
+  // The registry removes only the whole configuration, which may also have an alias or rules.
+  const others = Object.entries(own ?? {}).filter(([key]) => key !== "compatibilityLevel");
+  if (own) await forward("registry", "DELETE", target);
+  if (others.length > 0) await forward("registry", "PUT", target, Object.fromEntries(others));
+  return `${subject} has the default level.`;
 }
 
 /**

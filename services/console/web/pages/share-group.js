@@ -7,6 +7,7 @@ import { count, counted, duration, rate, UNKNOWN } from "../format.js";
 import { numbers, table } from "../table.js";
 import { address, banner, button, card, checkbox, empty, facts, link, stats } from "../widgets.js";
 import { configTable } from "./configuration.js";
+import { GROUP_PREFIX } from "./dead-letters.js";
 
 /** @import { View } from "../view.js" */
 /** @import { Config } from "./configuration.js" */
@@ -14,10 +15,12 @@ import { configTable } from "./configuration.js";
 /**
  * @typedef {{topic: string, partition: number, start: number | null, lag: number | null, retrying: number | null,
  *   pending_dead_letters: number | null, age_ms: number | null}} Backlog
+ * @typedef {{name: string, obstacle: string | null, letters: number | null}} DeadLetterTopic
  * @typedef {{redriven: number, unfinished: number, deleted: number, duplicates: number, invalid: number}} Report
  */
 
-const DEAD_LETTER_TOPIC = "errors.deadletterqueue.topic.name";
+/** The messages of redrive.rs name it. */
+const SKIP_LABEL = "Skip what has been deleted";
 
 /** @param {ShareGroup} group */
 export function backlogStats({ offsets, members, series }) {
@@ -41,20 +44,23 @@ export function backlogStats({ offsets, members, series }) {
  * @param {ShareGroup} group
  * @param {Config[] | undefined} configs Missing if the user may not read them.
  */
-export function queueCards(view, name, { offsets, operations }, configs) {
-  const topic = configs?.find((it) => it.name === DEAD_LETTER_TOPIC)?.value;
+export function queueCards(view, name, { offsets, operations, dead_letters }, configs) {
   const settings = configs?.filter((it) => /^(share|errors)\./.test(it.name));
+  const pending = offsets.reduce((sum, it) => sum + (it.pending_dead_letters ?? 0), 0);
   return [
     card("Partitions", backlogTable(view, offsets)),
-    configs &&
+    dead_letters !== undefined &&
       card(
         "Dead letters",
-        topic
-          ? h("p", { class: "note" }, "Rejected records and those at the delivery limit go to ", link("topics", topic))
+        dead_letters
+          ? deadLetterNotes(dead_letters, pending)
           : empty("No dead-letter topic", "Records at the delivery limit wait for a redrive as pending dead letters."),
-        (Boolean(topic) || offsets.some((it) => it.pending_dead_letters)) &&
-          view.may("Read", operations) &&
-          button("Redrive", () => redriveDialog(view, name)),
+        [
+          Boolean(dead_letters?.letters) && lettersLink(name, dead_letters?.name ?? ""),
+          (Boolean(dead_letters) || pending > 0) &&
+            view.may("Read", operations) &&
+            button("Redrive", () => redriveDialog(view, name)),
+        ],
       ),
     card(
       "Queue settings",
@@ -63,6 +69,35 @@ export function queueCards(view, name, { offsets, operations }, configs) {
         : empty("You do not have access to this", "It needs the permission DescribeConfigs on the group."),
     ),
   ];
+}
+
+/**
+ * @param {DeadLetterTopic} topic
+ * @param {number} pending
+ */
+function deadLetterNotes({ name, obstacle, letters }, pending) {
+  const waiting = pending > 0 && ` Waiting to be written: ${counted(pending, "letter")}.`;
+  if (obstacle) {
+    const text = `No letter can be written to ${name}, since ${obstacle}. Until then, dead records stay unfinished.`;
+    return h("div", { class: "note" }, banner("bad", text, waiting));
+  }
+  return h(
+    "p",
+    { class: "note" },
+    "Rejected records and those at the delivery limit go to ",
+    link("topics", name),
+    letters === null ? "." : `, which has ${counted(letters, "letter")} of all its groups.`,
+    waiting,
+  );
+}
+
+/**
+ * @param {string} group
+ * @param {string} topic
+ */
+function lettersLink(group, topic) {
+  const href = address(["topics", topic, "records"], { exactHeader: `${GROUP_PREFIX}group=${group}` });
+  return h("a", { class: "button", href }, "Show letters");
 }
 
 /**
@@ -103,10 +138,12 @@ function redriveDialog(view, group) {
   const shownFor = (/** @type {Record<string, string>} */ values) =>
     latest && (!latest.isPreview || latest.fromBeginning === Boolean(values.all)) ? latest : undefined;
 
-  const follow = async (/** @type {boolean} */ isPreview, /** @type {boolean} */ fromBeginning) => {
+  const follow = async (/** @type {boolean} */ isPreview, /** @type {Record<string, string>} */ values) => {
+    const fromBeginning = Boolean(values.all);
+    const body = { group, from_beginning: fromBeginning, skips_deleted: Boolean(values.skip) };
     const route = isPreview ? "group/redrive/preview" : "group/redrive";
     let isComplete = false;
-    for await (const line of stream(route, { group, from_beginning: fromBeginning }, closed)) {
+    for await (const line of stream(route, body, closed)) {
       latest = { ...line, isPreview, fromBeginning };
       isComplete = line.is_complete;
       render();
@@ -122,7 +159,12 @@ function redriveDialog(view, group) {
       return [
         h("p", {}, "The original records are delivered again, to this group only. Letters in a topic stay there."),
         checkbox("Include letters that were redriven before", "all"),
+        checkbox(SKIP_LABEL, "skip"),
         shown && reportFacts(shown.report, shown.isPreview),
+        shown?.isPreview &&
+          shown.report.deleted > 0 &&
+          !values.skip &&
+          banner("warning", `A deleted record cannot be delivered. To give up its letter, select “${SKIP_LABEL}”.`),
         shown?.is_complete &&
           !shown.isPreview &&
           banner("good", `Redrove ${counted(shown.report.redriven, "record")}.`),
@@ -130,11 +172,12 @@ function redriveDialog(view, group) {
     },
     actions: (values) => {
       const shown = shownFor(values);
-      const fromBeginning = Boolean(values.all);
-      if (!shown?.is_complete) return [{ label: "Preview", run: () => follow(true, fromBeginning) }];
+      if (!shown?.is_complete) return [{ label: "Preview", run: () => follow(true, values) }];
       if (!shown.isPreview) return [];
-      const label = `Redrive ${counted(shown.report.redriven, "record")}`;
-      return [{ label, run: () => follow(false, fromBeginning), isDisabled: !shown.report.redriven }];
+
+      const { redriven, deleted } = shown.report;
+      const label = `Redrive ${counted(redriven, "record")}${deleted > 0 ? ` and skip ${count(deleted)}` : ""}`;
+      return [{ label, run: () => follow(false, values), isDisabled: deleted > 0 ? !values.skip : redriven === 0 }];
     },
   });
 }

@@ -1,16 +1,13 @@
 // An editor for statements, their results as they arrive, and the persistent queries.
 
-import { messageOf, stream } from "../api.js";
 import { confirm } from "../dialog.js";
 import { h } from "../dom.js";
-import { saveCsv } from "../export.js";
-import { count, counted, UNKNOWN } from "../format.js";
 import { Editor } from "../sql/editor.js";
+import { RESET_PROPERTY, Script, Settings, split } from "../sql/script.js";
 import { quoted } from "../sql/tokens.js";
-import { grid, table } from "../table.js";
-import { timestamp } from "../time.js";
-import { badge, banner, button, card, checkbox, code, empty, heading, json, link, valuesOf } from "../widgets.js";
+import { badge, button, card, checkbox, empty, heading, link, valuesOf } from "../widgets.js";
 import { execute, listManagedQueries, problemBanner, queryTable } from "./queries.js";
+import { scriptResults } from "./sql-result.js";
 
 /** @import { View } from "../view.js" */
 /** @import { Query } from "./queries.js" */
@@ -20,10 +17,8 @@ import { execute, listManagedQueries, problemBanner, queryTable } from "./querie
  *   writeQueries: Query[]}} Source
  */
 
-/** A push query shows this many of its newest rows, and any other query is stopped after so many. */
-const PUSHED_ROWS_MAX = 100;
-const ROWS_MAX = 10_000;
-const COMMENTS = /'(?:[^']|'')*'|--.*|\/\*[^]*?\*\//g;
+/** They last until the page is reloaded, also while the user looks at a topic. */
+const settings = new Settings();
 
 /** The streams and tables, and the queries between them. */
 export async function catalog() {
@@ -31,72 +26,6 @@ export async function catalog() {
   /** @type {Source[]} */
   const sources = lists.flatMap(([it]) => it.sourceDescriptions);
   return { sources };
-}
-
-class Run {
-  /** @type {string[]} */
-  columns = [];
-  /** @type {string[]} */
-  types = [];
-  /** @type {unknown[][]} */
-  rows = [];
-  /** @type {any[]} */
-  entities = [];
-  /** @type {string[]} */
-  warnings = [];
-  received = 0;
-  progress = "";
-  problem = "";
-  isRunning = true;
-  stopper = new AbortController();
-
-  /**
-   * @param {View} view
-   * @param {string} sql
-   * @param {boolean} fromStart
-   * @param {"postgres"} [dialect]
-   */
-  async start(view, sql, fromStart, dialect) {
-    const [bare, signal] = [sql.replace(COMMENTS, " "), AbortSignal.any([this.stopper.signal, view.signal])];
-    this.isPush = !dialect && /\bEMIT\b|^\s*PRINT\b/i.test(bare);
-    try {
-      if (dialect || /^[\s(]*(SELECT|WITH|PRINT)\b/i.test(bare)) {
-        for await (const line of stream("query", { sql, from_start: fromStart, dialect }, signal)) {
-          this.#take(line);
-          view.updateSoon();
-        }
-      } else {
-        this.entities = await execute(sql);
-        this.warnings = this.entities.flatMap((entity) => entity.warnings ?? []).map((warning) => warning.message);
-      }
-    } catch (error) {
-      if (!signal.aborted) this.problem = messageOf(error);
-    }
-    this.isRunning = false;
-    await view.refresh();
-  }
-
-  /** @param {any} line */
-  #take(line) {
-    if (Array.isArray(line) || line.deleted) this.#add(line.deleted ?? line);
-    else if (line.columnNames) Object.assign(this, { columns: line.columnNames, types: line.columnTypes });
-    else if (line.warning) this.warnings = [...this.warnings.slice(-4), line.warning];
-    else if (line.progress?.[1])
-      this.progress = `, ${Math.floor((100 * line.progress[0]) / line.progress[1])} % scanned`;
-  }
-
-  /** @param {unknown[]} row */
-  #add(row) {
-    if (this.isPush) {
-      this.rows = [row, ...this.rows.slice(0, PUSHED_ROWS_MAX - 1)];
-    } else if (this.rows.length < ROWS_MAX) {
-      this.rows.push(row);
-    } else {
-      this.warnings = [`The query was stopped after ${count(ROWS_MAX)} rows.`];
-      return this.stopper.abort();
-    }
-    this.received++;
-  }
 }
 
 /** @param {View} view */
@@ -120,24 +49,23 @@ export async function sqlPage(view) {
   const dialect = () => (view.param("dialect") === "postgres" ? "postgres" : undefined);
   const switchDialect = () => view.set({ dialect: dialect() ? "" : "postgres" });
 
-  /** @type {Run | undefined} */
-  let run;
+  /** @type {Script | undefined} */
+  let script;
   // A statement in the address is only shown, since anybody can send a link.
   const start = (/** @type {HTMLFormElement} */ form) => {
     const { sql, fromStart } = valuesOf(form);
     const begin = () => {
-      run?.stopper.abort();
-      run = new Run();
+      script?.stop();
+      script = new Script(view, settings, sql, { fromStart: Boolean(fromStart), dialect: dialect() });
+      const pages = [...view.params.keys()].filter((name) => /^rows.*\.page$/.test(name));
       // A connector's statement may have a password.
-      view.set({ sql: /\bCONNECTOR\b/i.test(sql) ? "" : sql, "rows.page": "" });
-      run.start(view, sql, Boolean(fromStart), dialect());
+      view.set({ sql: /\bCONNECTOR\b/i.test(sql) ? "" : sql, ...Object.fromEntries(pages.map((name) => [name, ""])) });
+      script.run();
     };
-    const destructive = sql.replace(COMMENTS, " ").match(/(?<=^|;)\s*(DROP|TERMINATE)\b[^;]*/gi);
-    if (!destructive || dialect() || view.session.is_read_only) return begin();
-    const [name, consequence] = [
-      destructive.map((it) => it.trim()).join("; "),
-      "What it names is removed for all users. DELETE TOPIC also deletes the records.",
-    ];
+    const destructive = split(sql).filter(({ text }) => /^(DROP|TERMINATE)\b/i.test(text));
+    if (destructive.length === 0 || dialect() || view.session.is_read_only) return begin();
+    const name = destructive.map(({ text }) => text.trim()).join(" ");
+    const consequence = "What it names is removed for all users. DELETE TOPIC also deletes the records.";
     confirm(view, { verb: "Run", noun: "statement", name, consequence, run: async () => (begin(), "Submitted.") });
   };
   const onsubmit = (/** @type {SubmitEvent & {target: HTMLFormElement}} */ event) => (
@@ -160,14 +88,17 @@ export async function sqlPage(view) {
             "div",
             { class: "toolbar" },
             h("button", { class: "primary" }, "Run"),
-            run?.isRunning && button("Stop", () => run?.stopper.abort()),
+            script?.isRunning && button("Stop", () => script?.stop()),
             h("span", { class: "muted grow" }, "Ctrl+Enter runs · Ctrl+Space suggests · Tab completes"),
-            checkbox("Start push queries at the oldest record", "fromStart", { disabled: Boolean(dialect()) }),
+            checkbox("Start push queries at the oldest record", "fromStart", {
+              disabled: Boolean(dialect()) || settings.properties.has(RESET_PROPERTY),
+            }),
             checkbox("PostgreSQL's dialect", "dialect", { checked: Boolean(dialect()), onchange: switchDialect }),
           ),
+          !dialect() && settingsBar(view),
         ),
-        run
-          ? result(view, run)
+        script
+          ? scriptResults(view, script)
           : h(
               "div",
               { class: "card" },
@@ -185,81 +116,27 @@ export async function sqlPage(view) {
 }
 
 /**
+ * What later statements get. The values of variables are left out, since they may be passwords.
  * @param {View} view
- * @param {Run} run
  */
-function result(view, { columns, types, rows, entities, warnings, received, progress, problem, isRunning, isPush }) {
-  const text = (/** @type {unknown} */ value) =>
-    value === null ? null : typeof value === "object" ? JSON.stringify(value) : String(value);
-  const summary = isRunning
-    ? `Running: ${counted(received, "row")}${progress}`
-    : columns.length
-      ? counted(received, "row")
-      : "";
-  const cells = columns.map((name, at) => ({
-    name,
-    kind: typeof rows[0]?.[at] === "number" ? /** @type {const} */ ("number") : undefined,
-    cell: (/** @type {unknown[]} */ row) =>
-      (types[at] === "TIMESTAMP" ? zoned(text(row[at])) : text(row[at])) ?? h("span", { class: "muted" }, "null"),
-  }));
-  return card(
-    "Result",
+function settingsBar(view) {
+  const assigned = [
+    ...Array.from(settings.properties, ([key, value]) => `${key} = ${value}`),
+    ...Array.from(settings.variables.keys(), (name) => `\${${name}}`),
+  ];
+  const clear = () => {
+    settings.clear();
+    view.update();
+  };
+  return (
+    assigned.length > 0 &&
     h(
       "div",
-      { class: "result", "data-state": isRunning ? "running" : "done" },
-      Boolean(problem) && banner("bad", code(problem)),
-      warnings.length > 0 &&
-        banner(
-          "warning",
-          warnings.map((it) => h("p", {}, it)),
-        ),
-      columns.length > 0
-        ? table(view, {
-            id: "rows",
-            rows,
-            columns: cells,
-            none: empty(isRunning ? "Waiting for rows" : "No rows", "EXPLAIN ANALYZE shows where records are dropped."),
-          })
-        : entities.length > 0
-          ? entities.map(entity)
-          : !problem && empty(isRunning ? "Running" : "Done"),
-    ),
-    [
-      h("span", { class: "muted" }, summary, isPush && received > rows.length && `, the newest ${rows.length} shown`),
-      rows.length > 0 && button("Export CSV", () => saveCsv("result", [columns, ...rows.map((row) => row.map(text))])),
-    ],
+      { class: "toolbar" },
+      h("span", { class: "muted grow" }, "In effect: ", h("code", {}, assigned.join(", "))),
+      button("Clear", clear),
+    )
   );
-}
-
-/** @param {string | null} utc A TIMESTAMP as the server writes it. */
-function zoned(utc) {
-  const shown = timestamp(Date.parse(`${utc}Z`));
-  return utc && (shown === UNKNOWN ? `${utc} UTC` : shown);
-}
-
-/**
- * The result of a statement that is no query.
- * @param {any} it
- */
-function entity(it) {
-  const message = it.commandStatus?.message ?? it.queryDescription?.executionPlan ?? it.message;
-  if (message) return code(String(message));
-  const lists = Object.entries(it.sourceDescription ?? it).filter(
-    ([name, value]) => name !== "warnings" && Array.isArray(value),
-  );
-  /** @type {Record<string, any>[] | undefined} */
-  const rows = lists[0]?.[1];
-  if (!rows) return json(JSON.stringify(it));
-  const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
-  const show = (/** @type {any} */ value) =>
-    typeof value === "object" ? (value?.text ?? JSON.stringify(value)) : String(value ?? "");
-  return rows.length
-    ? grid(
-        "Result",
-        names.map((name) => ({ name, cell: (row) => show(row[name]) })),
-        rows,
-      )
-    : empty("None");
 }
 
 /**

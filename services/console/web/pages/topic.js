@@ -37,6 +37,7 @@ import { emptyDialog } from "./topic-empty.js";
  * @typedef {{name: string, partitions: number, replicas: number, unhealthy: number, traffic: Traffic | null,
  *   lag: number | null}} TopicRow
  * @typedef {object} Topic
+ * @property {string} id
  * @property {string[]} operations
  * @property {boolean} is_internal
  * @property {{partition: number, leader: number, replicas: number[], isr: number[], start: number | null,
@@ -103,7 +104,7 @@ export async function topicPage(view, name, tab) {
   /** @type {{data: Topic}} */
   const topic = await view.poll(() => get("topic", name));
   const { operations, is_internal } = topic.data;
-  const may = (/** @type {string} */ operation) => view.may(operation, operations) && !is_internal;
+  const may = (/** @type {string} */ operation) => view.may(operation, topic.data.operations) && !is_internal;
   const current = tab ?? (operations.includes("Read") ? "records" : "overview");
   const lacking = (/** @type {string} */ operation) =>
     !operations.includes(operation) &&

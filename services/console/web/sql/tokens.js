@@ -19,7 +19,7 @@ export const KEYWORDS = new Set(
 
 /** @type {[Kind, RegExp][]} */
 const RULES = [
-  ["comment", /--.*|\/\*[^]*?(?:\*\/|$)/],
+  ["comment", /--[^\n]*|\/\*[^]*?(?:\*\/|$)/],
   ["string", /'[^']*'?/],
   ["number", /\d+(?:\.\d*)?(?:[eE][+-]?\d+)?/],
   ["function", /[A-Za-z_]\w*(?=\()/],
