@@ -54,7 +54,10 @@ async function fetchTrusting(authority, url, { body, ...options }) {
 /** Starts `highwater dev`, and returns its addresses with clients that act as its administrator. */
 export async function dev(...flags) {
   if (process.env.CONSOLE_TLS) flags = flags.map((flag) => (flag === "--passwords" ? "--secure" : flag));
-  const dir = mkdtempSync(join(work, "dev-"));
+  return start(mkdtempSync(join(work, "dev-")), flags);
+}
+
+async function start(dir, flags) {
   const child = spawn(process.env.HIGHWATER, ["dev", "--any-ports", "--json", "--dir", dir, ...flags], {
     stdio: ["ignore", "pipe", "inherit"],
   });
@@ -81,7 +84,14 @@ export async function dev(...flags) {
     atEnd(() => started.kill());
     return started;
   };
-  return { ...platform, pid: child.pid, stop, send, cli, spawn: background };
+  /** Starts it again in the same folder, and on the same ports. */
+  const restart = async () => {
+    await stop();
+    const port = (name) => `--port=${name}=${/:(\d+)(\/|$)/.exec(platform[name])[1]}`;
+    const ports = ["kafka", "http", "metrics", "connect", "sql", "postgres"].map(port);
+    return start(dir, [...flags, ...ports]);
+  };
+  return { ...platform, pid: child.pid, stop, restart, send, cli, spawn: background };
 }
 
 /** Runs named checks in their order. They build on each other, so the first failure ends the run. */
