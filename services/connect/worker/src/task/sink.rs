@@ -502,7 +502,6 @@ impl Reader<'_> {
         }
         self.note_backlogs();
         self.run.note(|progress| progress.records += count);
-        note_lag(self.run, &self.partitions);
         if self.run.host.is_planted(Bug::CommitBeforeFlush) {
             self.note_durable(ends);
         }
@@ -515,7 +514,7 @@ impl Reader<'_> {
         let durable = self.sink.flush(flush).await?;
         self.note_backlogs();
         self.note_durable(durable);
-        note_lag(self.run, &self.partitions);
+        self.run.note(|progress| progress.set_lag(lag(self.run, &self.partitions)));
         self.check_epochs()?;
         self.run.recipe.context.warnings.stored().await;
         self.commit_durable().await
@@ -580,7 +579,12 @@ async fn keep_reporting_lag(
     partitions: &mut BTreeMap<TopicPartition, Partition>,
 ) -> Infallible {
     loop {
-        note_lag(run, partitions);
+        // Only a flush reports that the task has caught up.
+        let lag = lag(run, partitions);
+        if lag.records > Some(0) {
+            run.note(|progress| progress.set_lag(lag));
+        }
+
         run.host.sleep_until(run.host.now().mono + LAG_INTERVAL).await;
         for (partition, state) in partitions.iter_mut().filter(|(_, state)| state.end.is_some()) {
             // Without a response, the last end remains as a lower bound.
@@ -590,15 +594,15 @@ async fn keep_reporting_lag(
 }
 
 /// A lag of 0 is reported only once every partition has been fetched.
-fn note_lag(run: &Run, partitions: &BTreeMap<TopicPartition, Partition>) {
+fn lag(run: &Run, partitions: &BTreeMap<TopicPartition, Partition>) -> Lag {
     let records = partitions.values().filter_map(Partition::lag_records).sum();
     if records == 0 && partitions.values().any(|state| state.end.is_none()) {
-        return run.note(|progress| progress.set_lag(Lag::default()));
+        return Lag::default();
     }
 
     let now_ms = run.host.now().wall.0;
     let ms = partitions.values().filter_map(|state| state.lag_ms(now_ms)).max().unwrap_or(0);
-    run.note(|progress| progress.set_lag(Lag { records: Some(records), bytes: None, ms: Some(ms) }));
+    Lag { records: Some(records), bytes: None, ms: Some(ms) }
 }
 
 impl Partition {
