@@ -2,7 +2,7 @@
 //!
 //! A search proceeds in rounds, each of which scans a window of every partition. The windows start small, so the first
 //! hits arrive at once, and grow while hits are rare. A search for the newest records moves its windows backwards. The
-//! hits are [merged](merge) by time.
+//! hits are merged by time.
 //!
 //! Invariants:
 //! * It holds one fetch from each broker, and the shortened records that wait in the merge.
@@ -199,9 +199,12 @@ impl Search<'_> {
         }
 
         let mut merge = Merge::new(ranges, self.query.from == Start::Newest, self.query.limit);
-        while let windows = merge.windows()
-            && !windows.is_empty()
-        {
+        loop {
+            let windows = merge.windows();
+            if windows.is_empty() {
+                break;
+            }
+
             for (index, window) in self.round(windows).await? {
                 self.close(&mut merge, index, window).await?;
             }
