@@ -28,6 +28,7 @@ mod share_groups;
 mod top;
 mod topics;
 mod transactions;
+mod uncommitted;
 
 use std::rc::Rc;
 use std::sync::Arc;
