@@ -169,6 +169,6 @@ async function send(method, route, body, signal) {
   });
   if (response.ok) return response;
   const failure = await response.json().catch(() => ({}));
-  if (response.status === 401 && route !== "session") dispatchEvent(new Event("unauthenticated"));
+  if (response.status === 401) dispatchEvent(new Event("unauthenticated"));
   throw new ApiError(response.status, failure.message ?? `The request has failed with status ${response.status}.`);
 }

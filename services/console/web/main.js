@@ -1,6 +1,6 @@
 // The frame around the pages, and the choice of a page by the address.
 
-import { ApiError, hasCredentials, messageOf } from "./api.js";
+import { ApiError, get, hasCredentials, messageOf } from "./api.js";
 import { dialog } from "./dialog.js";
 import { h, s } from "./dom.js";
 import { forgetSession, signOut } from "./oidc.js";
@@ -164,6 +164,8 @@ async function navigate(session, main) {
     }
     const page = first === "connector-form" ? connectorFormPage : SECTIONS.get(section)?.[names.length ? 3 : 2];
     if (!page) throw new ApiError(404, "The console has no page at this address.");
+    // The user's permissions may have changed since the last page.
+    Object.assign(session, await get("session"));
     await page(view, ...names);
   } catch (error) {
     const titles = new Map([
@@ -177,10 +179,10 @@ async function navigate(session, main) {
 }
 
 setTheme(localStorage.getItem(THEME) ?? "system");
-addEventListener("unauthenticated", () => hasCredentials() && signInAgain());
 try {
   const [session, main] = [await authenticate(app), h("main", { tabindex: -1 })];
   app.replaceChildren(frame(session, main));
+  addEventListener("unauthenticated", () => hasCredentials() && signInAgain());
   addEventListener("hashchange", () => (main.focus({ preventScroll: true }), scrollTo(0, 0), navigate(session, main)));
   await navigate(session, main);
 } catch (error) {

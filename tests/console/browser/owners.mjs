@@ -80,5 +80,17 @@ await check(async () => {
       await shop.open("sql", "Paused: missing permission", /CSAS_SHOP_COPY\w+: .*shop-orders/);
       await shop.inspect("sql-revoked");
     },
+
+    async "a new permission needs no reload"() {
+      await shop.click("Access");
+      await shop.sees("Describe");
+      assert(!(await shop.controls()).includes("Create user"));
+
+      createAcl("--operation", "All", "--cluster");
+      await shop.click("Topics");
+      await shop.sees("shop-orders");
+      await shop.click("Access");
+      await shop.sees("Create user");
+    },
   };
 });

@@ -309,7 +309,7 @@ function edgeLine({ rate: records, lag, lag_ms = 0 }, points, hasRoom) {
 function nodeBox(node, { x, y }) {
   const state = node.state && node.state !== "RUNNING" ? node.state.toLowerCase() : "";
   const kind = state ? `${LABELS[node.kind].split(" ")[0]} · ${state}` : LABELS[node.kind];
-  const style = `node ${node.kind} ${["failed", "error"].includes(state) ? "failed" : ""}`;
+  const style = `node ${node.kind} ${["failed", "error", "stalled"].includes(state) ? "failed" : ""}`;
   return s(
     "a",
     { href: addressOf(node), class: style, transform: `translate(${x} ${y})` },
