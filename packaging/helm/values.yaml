@@ -149,6 +149,10 @@ networkPolicy:
   ingressControllers: []
   monitoring: []
 
+# Holds an update of the brokers or the SQL servers while one of them is down. Needs Kubernetes 1.30, and the permission
+# to create ValidatingAdmissionPolicies. Without it, only `helm upgrade` checks the pods, and only when it starts.
+admissionPolicy: true
+
 clusterDomain: cluster.local
 nodeSelector: {}
 tolerations: []

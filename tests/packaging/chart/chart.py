@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import secured
+import updates
 import upgrade
 import values
 from cluster import Cluster
@@ -27,11 +28,15 @@ def enter_new_network():
     os.environ["no_proxy"] = "*"
 
 
-def start_cluster(cleanup):
-    image = cleanup.enter_context(built_image(BIN))
+def start_control_plane(cleanup):
     work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="highwater-chart-")))
     enter_new_network()
-    api = ControlPlane(work, cleanup)
+    return ControlPlane(work, cleanup)
+
+
+def start_cluster(cleanup):
+    image = cleanup.enter_context(built_image(BIN))
+    api = start_control_plane(cleanup)
     return Cluster(api, Kubelet(api, image, cleanup))
 
 
@@ -42,6 +47,8 @@ def main():
                 case "values":
                     values.check(HELM_3)
                     values.check(HELM_4)
+                case "updates":
+                    updates.check(start_control_plane(cleanup), HELM_4)
                 case "upgrade":
                     upgrade.check(start_cluster(cleanup), HELM_3)
                 case "secured":

@@ -74,18 +74,33 @@ class Cluster:
         return "\n".join(texts)
 
 
-class Release:
-    def __init__(self, cluster, helm, name):
-        self.cluster = cluster
+class Helm:
+    """The commands for a release that do not wait for its pods."""
+
+    def __init__(self, api, helm, name):
         self.name = name
-        self.helm = [helm, f"--kubeconfig={cluster.api.kubeconfig}", f"--namespace={NAMESPACE}"]
+        self.chart = CHART
+        self.command = [helm, f"--kubeconfig={api.kubeconfig}", f"--namespace={NAMESPACE}"]
+
+    def run(self, verb):
+        subprocess.run([*self.command, verb, self.name], capture_output=True, check=True)
 
     def try_upgrade(self, values, reuse="--reuse-values"):
-        command = [*self.helm, "upgrade", "--install", reuse, self.name, CHART, "--values=-"]
+        command = [*self.command, "upgrade", "--install", reuse, self.name, self.chart, "--values=-"]
         return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
-    def upgrade(self, values, meanwhile=lambda: None):
-        result = self.try_upgrade(values)
+    def assert_refused(self, values, reason, **options):
+        result = self.try_upgrade(values, **options)
+        assert result.returncode != 0 and reason in result.stderr, result
+
+
+class Release(Helm):
+    def __init__(self, cluster, helm, name):
+        super().__init__(cluster.api, helm, name)
+        self.cluster = cluster
+
+    def upgrade(self, values, meanwhile=lambda: None, **options):
+        result = self.try_upgrade(values, **options)
         assert result.returncode == 0, result.stderr
 
         def is_done():
@@ -98,10 +113,6 @@ class Release:
         rounds = self.cluster.kubelet.rounds
         self.cluster.wait_for("the network", lambda: self.cluster.kubelet.rounds > rounds + 1)
 
-    def assert_refused(self, values, reason, **options):
-        result = self.try_upgrade(values, **options)
-        assert result.returncode != 0 and reason in result.stderr, result
-
     def is_rolled_out(self):
         api = self.cluster.api
         for workload in api.items(f"{APPS}/statefulsets") + api.items(f"{APPS}/deployments"):
@@ -113,5 +124,5 @@ class Release:
         return all(job["status"].get("succeeded") for job in api.items("/apis/batch/v1/jobs"))
 
     def uninstall(self):
-        subprocess.run([*self.helm, "uninstall", self.name], capture_output=True, check=True)
+        self.run("uninstall")
         self.cluster.wait_for("the end of the pods", lambda: not self.cluster.pods(self.name))

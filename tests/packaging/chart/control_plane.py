@@ -7,13 +7,14 @@ import json
 import secrets
 import ssl
 import subprocess
+import time
 import urllib.request
 from contextlib import suppress
 
 from harness import wait_for
 
 SERVER = "https://127.0.0.1:6443"
-CONTROLLERS = ("statefulset,deployment,replicaset,job,endpointslice,garbagecollector,serviceaccount,"
+CONTROLLERS = ("statefulset,deployment,replicaset,job,disruption,endpointslice,garbagecollector,serviceaccount,"
                "root-ca-cert-publisher,persistentvolume-binder,pvc-protection")
 # The first zone has enough nodes for all brokers, so only a constraint spreads them.
 ZONES = {"node-1": "a", "node-2": "a", "node-3": "a", "node-4": "b", "node-5": "c"}
@@ -34,6 +35,10 @@ def self_signed(folder, name, *alternative_names):
 
 def node_address(node):
     return f"10.214.0.{node.removeprefix('node-')}"
+
+
+def ready_condition(is_ready):
+    return {"type": "Ready", "status": str(is_ready), "lastTransitionTime": time.strftime("%FT%TZ", time.gmtime())}
 
 
 class ControlPlane:
@@ -94,7 +99,7 @@ class ControlPlane:
         flags = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
         self.spawn("scheduler", "kube-scheduler", *flags)
         self.spawn("controllers", "kube-controller-manager", *flags, f"--controllers={CONTROLLERS}",
-                   f"--root-ca-file={self.certificate}")
+                   f"--root-ca-file={self.certificate}", "--use-service-account-credentials")
 
     def is_ready(self):
         with suppress(OSError):

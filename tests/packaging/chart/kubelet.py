@@ -16,7 +16,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from urllib.error import HTTPError
 
-from control_plane import node_address
+from control_plane import node_address, ready_condition
 from engine import Container, Spec
 from pod_network import PodNetwork
 
@@ -146,7 +146,7 @@ class Pod:
 
     def report(self, phase, is_ready):
         if (phase, is_ready) != (self.phase, self.is_ready):
-            status = {"phase": phase, "podIP": self.address, "conditions": [{"type": "Ready", "status": str(is_ready)}]}
+            status = {"phase": phase, "podIP": self.address, "conditions": [ready_condition(is_ready)]}
             self.api.request("PATCH", f"{self.path}/status", {"status": status})
             self.phase = phase
             self.is_ready = is_ready
