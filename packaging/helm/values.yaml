@@ -71,7 +71,8 @@ external:
   # LoadBalancer, on port 9094, or NodePort, on firstNodePort plus the broker's id.
   type: LoadBalancer
   firstNodePort: 30094
-  # The host that a broker advertises, such as kafka-{id}.example.com. With NodePort, empty for its node's address.
+  # The host that a broker advertises, such as kafka-{id}.example.com. An IPv6 address has no brackets.
+  # With NodePort, empty for its node's address.
   host: ""
   # Of each Service. {id} stands for the broker's id here too.
   annotations: {}
@@ -152,6 +153,9 @@ networkPolicy:
 # Holds an update of the brokers or the SQL servers while one of them is down. Needs Kubernetes 1.30, and the permission
 # to create ValidatingAdmissionPolicies. Without it, only `helm upgrade` checks the pods, and only when it starts.
 admissionPolicy: true
+
+# Of all Services. Empty for PreferDualStack in a new release, and to keep what an existing one has.
+ipFamilyPolicy: ""
 
 clusterDomain: cluster.local
 nodeSelector: {}

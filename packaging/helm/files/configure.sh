@@ -27,10 +27,17 @@ property() {
 
 node_port() { [ -z "${FIRST_NODE_PORT:-}" ] || echo $((FIRST_NODE_PORT + HIGHWATER_NODE_ID)); }
 
+node_host() {
+  case $NODE_IP in
+    *:*) echo "[$NODE_IP]" ;;
+    *) echo "$NODE_IP" ;;
+  esac
+}
+
 # Prints the chart's keys and those of `config`, with what only the pod knows.
 chart_keys() {
   sed -e "s/\$(POD)/$POD/g" -e "s/\$(HIGHWATER_NODE_ID)/${HIGHWATER_NODE_ID:-}/g" -e "s/\$(NODE_IP)/$NODE_IP/g" \
-    -e "s/\$(NODE_PORT)/$(node_port)/g" "$sources/config/$1"
+    -e "s/\$(NODE_HOST)/$(node_host)/g" -e "s/\$(NODE_PORT)/$(node_port)/g" "$sources/config/$1"
   echo
 }
 

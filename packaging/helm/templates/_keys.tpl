@@ -7,7 +7,10 @@
 {{- $listeners := list (print $protocol "://0.0.0.0:9092") "INTERNAL://0.0.0.0:9093" }}
 {{- $advertised := list (printf "%s://%s:9092" $protocol $host) (printf "INTERNAL://%s:9093" $host) }}
 {{- if .Values.external.enabled }}
-  {{- $externalHost := .Values.external.host | default "$(NODE_IP)" | replace "{id}" "$(HIGHWATER_NODE_ID)" }}
+  {{- $externalHost := .Values.external.host | default "$(NODE_HOST)" | replace "{id}" "$(HIGHWATER_NODE_ID)" }}
+  {{- if contains ":" $externalHost }}
+    {{- $externalHost = printf "[%s]" $externalHost }}
+  {{- end }}
   {{- $externalPort := eq .Values.external.type "NodePort" | ternary "$(NODE_PORT)" "9094" }}
   {{- $listeners = append $listeners "EXTERNAL://0.0.0.0:9094" }}
   {{- $advertised = append $advertised (printf "EXTERNAL://%s:%s" $externalHost $externalPort) }}

@@ -63,6 +63,12 @@ metadata:
 {{- $hosts | compact | toJson }}
 {{- end }}
 
+{{/* An existing release keeps its families: network policies and firewalls may admit its clients by only one. */}}
+{{- define "highwater.ipFamilyPolicy" }}
+{{- $live := lookup "v1" "Service" .Release.Namespace .Release.Name }}
+{{- .Values.ipFamilyPolicy | default (dig "spec" "ipFamilyPolicy" "PreferDualStack" $live) }}
+{{- end }}
+
 {{- define "highwater.scheme" }}
 {{- hasSuffix "SSL" .Values.clientProtocol | ternary "https" "http" }}
 {{- end }}

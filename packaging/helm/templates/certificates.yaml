@@ -70,7 +70,7 @@ data:
   {{- $addresses := list }}
   {{- $names := list }}
   {{- range .hosts }}
-    {{- if regexMatch "^[0-9.]+$" . }}
+    {{- if regexMatch "^[0-9.]+$|:" . }}
       {{- $addresses = append $addresses . }}
     {{- else }}
       {{- $names = append $names . }}

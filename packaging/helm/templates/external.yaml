@@ -2,6 +2,7 @@
 {{- $external := .Values.external }}
 {{- if $external.enabled }}
 {{- $isNodePort := eq $external.type "NodePort" }}
+{{- $families := include "highwater.ipFamilyPolicy" . }}
 {{- range $id := until (int .Values.replicas) }}
 ---
 apiVersion: v1
@@ -10,6 +11,7 @@ kind: Service
   annotations: {{ $external.annotations | default dict | toJson | replace "{id}" (toString $id) }}
 spec:
   type: {{ $external.type }}
+  ipFamilyPolicy: {{ $families }}
   # Local keeps the client's address, but a node port then works only on the broker's own node.
   externalTrafficPolicy: {{ if and $isNodePort $external.host }}Cluster{{ else }}Local{{ end }}
   # A broker may lead partitions before all its replicas have caught up.

@@ -1,4 +1,5 @@
 {{- include "highwater.completeValues" . }}
+{{- $families := include "highwater.ipFamilyPolicy" . }}
 {{- range include "highwater.servers" . | fromJsonArray }}
 {{- $server := list $ . }}
 ---
@@ -6,6 +7,7 @@ apiVersion: v1
 kind: Service
 {{ include "highwater.metadata" (append $server (include "highwater.name" $server)) }}
 spec:
+  ipFamilyPolicy: {{ $families }}
   selector: {{- include "highwater.labels" $server | nindent 4 }}
   ports:
     {{- if eq . "broker" }}
@@ -23,6 +25,7 @@ kind: Service
 {{ include "highwater.metadata" (append $server (include "highwater.headlessService" $server)) }}
 spec:
   clusterIP: None
+  ipFamilyPolicy: {{ $families }}
   # The pods must find each other before they are ready.
   publishNotReadyAddresses: true
   selector: {{- include "highwater.labels" $server | nindent 4 }}
