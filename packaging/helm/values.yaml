@@ -12,6 +12,7 @@ storage:
   # Empty for the cluster's default.
   className: ""
 
+# A broker gets a shard for each CPU, as far as it has 768 MiB for each beside 1 GiB. A limit counts instead of its request.
 resources:
   requests: {cpu: "1", memory: 2Gi}
 

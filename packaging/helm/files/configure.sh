@@ -68,8 +68,20 @@ rack() {
     fail "the node $NODE has no label $RACK_LABEL: add it, or change racks.topologyKey"
 }
 
+# Prints the number of shards by the rule of docs/sizing.md. The broker itself sees limits, but not requests.
+shards() {
+  count=128
+  for most in $((MILLICORES / 1000)) $(((MEMORY_MIB - 1024) / 768)) $(($(descriptors) / 256)); do
+    [ "$most" -ge "$count" ] || count=$most
+  done
+  echo $((count > 1 ? count : 1))
+}
+
+descriptors() { awk '/^Max open files/ { print $5 }' /proc/self/limits; }
+
 write_server_file() {
   {
+    [ -z "${MILLICORES:-}" ] || shards | property num.shards
     if [ -n "${RACK_LABEL:-}" ]; then
       printf broker.rack=
       rack

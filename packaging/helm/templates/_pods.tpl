@@ -78,6 +78,8 @@ env:
     valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
   - {name: DATA, value: {{ include "highwater.dataDirectory" (first .) | quote }}}
   - {name: FIRST_NODE_PORT, value: {{ int $values.external.firstNodePort | quote }}}
+  - {name: MILLICORES, valueFrom: {{ include "highwater.brokerResource" (list $values.resources "cpu" "1m") }}}
+  - {name: MEMORY_MIB, valueFrom: {{ include "highwater.brokerResource" (list $values.resources "memory" "1Mi") }}}
   {{- end }}
   {{- if and $isBroker $values.racks.enabled }}
   - {name: RACK_LABEL, value: {{ quote $values.racks.topologyKey }}}
@@ -99,6 +101,16 @@ volumeMounts:
   {{- if and $isBroker $values.racks.enabled }}
   - {name: api, mountPath: /etc/highwater/api, readOnly: true}
   {{- end }}
+{{- end }}
+
+{{/* (resources, name, unit): the limit, or else the request. Without both, the limit is what the node can allocate. */}}
+{{- define "highwater.brokerResource" }}
+{{- $resources := first . | default dict }}
+{{- $name := index . 1 }}
+{{- $hasLimit := get ($resources.limits | default dict) $name }}
+{{- $hasRequest := get ($resources.requests | default dict) $name }}
+{{- $kind := and $hasRequest (not $hasLimit) | empty | ternary "limits" "requests" }}
+{{- dict "resourceFieldRef" (dict "containerName" "broker" "resource" (print $kind "." $name) "divisor" (last .)) | toJson }}
 {{- end }}
 
 {{/* Those of the main container. Certificates are not copied, so that a renewed one needs no restart. */}}
