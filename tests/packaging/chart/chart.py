@@ -7,7 +7,10 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
+import ipv6
+import previous
 import secured
+import shards
 import updates
 import upgrade
 import values
@@ -28,15 +31,15 @@ def enter_new_network():
     os.environ["no_proxy"] = "*"
 
 
-def start_control_plane(cleanup):
+def start_control_plane(cleanup, families=("IPv4",)):
     work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="highwater-chart-")))
     enter_new_network()
-    return ControlPlane(work, cleanup)
+    return ControlPlane(work, cleanup, families)
 
 
-def start_cluster(cleanup):
+def start_cluster(cleanup, families=("IPv4",)):
     image = cleanup.enter_context(built_image(BIN))
-    api = start_control_plane(cleanup)
+    api = start_control_plane(cleanup, families)
     return Cluster(api, Kubelet(api, image, cleanup))
 
 
@@ -53,6 +56,15 @@ def main():
                     upgrade.check(start_cluster(cleanup), HELM_3)
                 case "secured":
                     secured.check(start_cluster(cleanup), HELM_4)
+                case "ipv6":
+                    ipv6.check_single_stack(start_cluster(cleanup, ["IPv6"]), HELM_4)
+                case "dual-stack":
+                    ipv6.check_dual_stack(start_cluster(cleanup, ["IPv4", "IPv6"]), HELM_3)
+                case "shards":
+                    shards.check(start_cluster(cleanup), HELM_4)
+                case "previous":
+                    old_image = cleanup.enter_context(built_image(Path(os.environ["OLD_HIGHWATER"]).parent))
+                    previous.check(start_cluster(cleanup, ["IPv4", "IPv6"]), HELM_3, os.environ["RELEASE"], old_image)
                 case _:
                     sys.exit(f"chart: there is no part {part}")
         print(f"chart: the part {part} has passed", flush=True)

@@ -18,6 +18,7 @@ CONTROLLERS = ("statefulset,deployment,replicaset,job,disruption,endpointslice,g
                "root-ca-cert-publisher,persistentvolume-binder,pvc-protection")
 # The first zone has enough nodes for all brokers, so only a constraint spreads them.
 ZONES = {"node-1": "a", "node-2": "a", "node-3": "a", "node-4": "b", "node-5": "c"}
+SERVICE_RANGES = {"IPv4": "10.215.0.0/24", "IPv6": "fd00:215::/112"}
 VOLUMES = 20
 PATIENCE_S = 300
 POLL_S = 0.5
@@ -33,8 +34,16 @@ def self_signed(folder, name, *alternative_names):
     return key, certificate
 
 
-def node_address(node):
-    return f"10.214.0.{node.removeprefix('node-')}"
+def node_address(node, family="IPv4"):
+    return {"IPv4": "10.214.0.", "IPv6": "fd00:214::"}[family] + node.removeprefix("node-")
+
+
+def family_of(address):
+    return "IPv6" if ":" in address else "IPv4"
+
+
+def in_url(address):
+    return f"[{address}]" if ":" in address else address
 
 
 def ready_condition(is_ready):
@@ -42,7 +51,10 @@ def ready_condition(is_ready):
 
 
 class ControlPlane:
-    def __init__(self, work, cleanup):
+    """The first of the address families is the primary one."""
+
+    def __init__(self, work, cleanup, families):
+        self.families = families
         self.work = work
         self.cleanup = cleanup
         self.token = secrets.token_hex()
@@ -87,10 +99,12 @@ class ControlPlane:
         }))
 
     def start_servers(self):
+        ranges = ",".join(SERVICE_RANGES[family] for family in self.families)
+        loopback = {"IPv4": "127.0.0.1", "IPv6": "::1"}[self.families[0]]
         self.spawn("etcd", "etcd", "--unsafe-no-fsync")
         self.spawn("apiserver", "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1",
-                   "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--authorization-mode=RBAC",
-                   "--token-auth-file=tokens.csv", "--service-cluster-ip-range=10.215.0.0/24",
+                   f"--advertise-address={loopback}", "--endpoint-reconciler-type=none", "--authorization-mode=RBAC",
+                   "--token-auth-file=tokens.csv", f"--service-cluster-ip-range={ranges}",
                    f"--tls-cert-file={self.certificate}", f"--tls-private-key-file={self.key}",
                    f"--service-account-key-file={self.certificate}", f"--service-account-signing-key-file={self.key}",
                    f"--service-account-issuer={SERVER}", "--disable-admission-plugins=TaintNodesByCondition")

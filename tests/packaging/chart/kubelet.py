@@ -2,6 +2,7 @@
 
 import base64
 import json
+import math
 import os
 import re
 import signal
@@ -12,13 +13,16 @@ import threading
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from fractions import Fraction
 from pathlib import Path
 from types import SimpleNamespace
 from urllib.error import HTTPError
 
-from control_plane import node_address, ready_condition
+from control_plane import in_url, node_address, ready_condition
 from engine import Container, Spec
 from pod_network import PodNetwork
+
+UNITS = {"m": Fraction(1, 1000), "": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Mi": 2**20, "Gi": 2**30}
 
 # A kubelet does not verify the certificate of a pod that it probes.
 PROBE_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -30,6 +34,8 @@ class Kubelet:
     def __init__(self, api, image, cleanup):
         self.api = api
         self.image = image
+        # Other images than that one, by name.
+        self.images = {}
         self.network = PodNetwork(api, cleanup)
         self.pods = {}
         # The logs of containers that have failed. None is restarted.
@@ -105,7 +111,8 @@ class Pod:
         self.path = f"/api/v1/namespaces/{self.namespace}/pods/{self.name}"
         self.folder = self.api.work / "pods" / self.uid
         self.slot = kubelet.network.free.popleft()
-        self.address = kubelet.network.address(self.slot)
+        self.addresses = [kubelet.network.address(self.slot, family) for family in self.api.families]
+        self.address = self.addresses[0]
 
         (self.main,) = self.spec["containers"]
         self.waiting = [*self.spec.get("initContainers", []), self.main]
@@ -146,7 +153,8 @@ class Pod:
 
     def report(self, phase, is_ready):
         if (phase, is_ready) != (self.phase, self.is_ready):
-            status = {"phase": phase, "podIP": self.address, "conditions": [ready_condition(is_ready)]}
+            status = {"phase": phase, "conditions": [ready_condition(is_ready)],
+                      "podIP": self.address, "podIPs": [{"ip": address} for address in self.addresses]}
             self.api.request("PATCH", f"{self.path}/status", {"status": status})
             self.phase = phase
             self.is_ready = is_ready
@@ -171,14 +179,27 @@ class Pod:
 
         # The containers of a pod share an address, and the engine has one folder for each address.
         network = self.kubelet.network
-        engine = SimpleNamespace(image=self.kubelet.image, work=self.folder / container["name"], hosts=network.hosts)
+        image = self.kubelet.images.get(container["image"], self.kubelet.image)
+        engine = SimpleNamespace(image=image, work=self.folder / container["name"], hosts=network.hosts)
         self.container = Container(engine, spec, network.namespace(self.slot), self.address).start()
 
     def field(self, source):
+        if reference := source.get("resourceFieldRef"):
+            return self.resource(reference)
+
         node = self.spec["nodeName"]
-        fields = {"metadata.name": self.name, "spec.nodeName": node, "status.hostIP": node_address(node)}
+        fields = {"metadata.name": self.name, "spec.nodeName": node,
+                  "status.hostIP": node_address(node, self.api.families[0])}
         fields |= {f"metadata.labels['{key}']": value for key, value in self.labels.items()}
         return fields[source["fieldRef"]["fieldPath"]]
+
+    def resource(self, reference):
+        """A missing limit is the node's capacity, and a missing request is 0."""
+        assert reference["containerName"] == self.main["name"]
+        kind, name = reference["resource"].split(".")
+        capacity = self.api.get(f"/api/v1/nodes/{self.spec['nodeName']}")["status"]["allocatable"]
+        amount = self.main["resources"].get(kind, {}).get(name, capacity[name] if kind == "limits" else "0")
+        return str(math.ceil(quantity(amount) / (quantity(reference["divisor"]) or 1)))
 
     def port(self, name):
         return next(port["containerPort"] for port in self.main["ports"] if port["name"] == name)
@@ -189,7 +210,7 @@ class Pod:
             if tcp := probe.get("tcpSocket"):
                 socket.create_connection((self.address, self.port(tcp["port"])), probe["timeoutSeconds"]).close()
             if http := probe.get("httpGet"):
-                url = f"{http['scheme']}://{self.address}:{self.port(http['port'])}{http['path']}"
+                url = f"{http['scheme']}://{in_url(self.address)}:{self.port(http['port'])}{http['path']}"
                 urllib.request.urlopen(url, context=PROBE_TLS, timeout=probe["timeoutSeconds"]).close()
             return True
         return False
@@ -231,6 +252,11 @@ class Pod:
         recording = json.dumps([token, path, self.api.request("GET", path, token=token)])
         replace(self.kubelet.recordings / f"{self.uid}.json", recording.encode(), 0o600)
         replace(file, token.encode(), 0o640)
+
+
+def quantity(text):
+    number, unit = re.fullmatch(r"(\d+)(\w*)", text).groups()
+    return int(number) * UNITS[unit]
 
 
 def expand(text, env):

@@ -4,6 +4,7 @@ Each file of the folder has a token, a path, and what the real server has respon
 """
 
 import json
+import socket
 import ssl
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -23,8 +24,12 @@ class Handler(BaseHTTPRequestHandler):
         self.send_error(403)
 
 
+class Server(HTTPServer):
+    address_family = socket.AF_INET6
+
+
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain(*sys.argv[2:4])
-server = HTTPServer(("", 443), Handler)
+server = Server(("::", 443), Handler)
 server.socket = tls.wrap_socket(server.socket, server_side=True)
 server.serve_forever()

@@ -25,6 +25,8 @@ REFUSED = [
     (f"{SECURED},clientProtocol=SSL", "remove clientProtocol"),
     (f"{SECURED},sql.enabled=true,security.tlsSecrets.broker=own", "or for none"),
     (EXTERNAL, "external.allowInsecure"),
+    (f"{EXTERNAL},{SECURED},external.host=cafe:9094", "host"),
+    ("ipFamilyPolicy=DualStack", "ipFamilyPolicy"),
     (f"{EXTERNAL},clientProtocol=SSL", "external.allowInsecure"),
     (f"{EXTERNAL},clientProtocol=SASL_PLAINTEXT", "external.allowInsecure"),
     (rf"{EXTERNAL},clientProtocol=SSL,config.listener\.name\.ssl\.ssl\.client\.auth=required", "allowInsecure"),
