@@ -12,6 +12,7 @@ storage:
   # Empty for the cluster's default.
   className: ""
 
+# A broker gets a shard for each CPU, as far as it has 768 MiB for each beside 1 GiB. A limit counts instead of its request.
 resources:
   requests: {cpu: "1", memory: 2Gi}
 
@@ -71,7 +72,8 @@ external:
   # LoadBalancer, on port 9094, or NodePort, on firstNodePort plus the broker's id.
   type: LoadBalancer
   firstNodePort: 30094
-  # The host that a broker advertises, such as kafka-{id}.example.com. With NodePort, empty for its node's address.
+  # The host that a broker advertises, such as kafka-{id}.example.com. An IPv6 address has no brackets.
+  # With NodePort, empty for its node's address.
   host: ""
   # Of each Service. {id} stands for the broker's id here too.
   annotations: {}
@@ -148,6 +150,13 @@ networkPolicy:
   # More peers for the ports behind the Ingress, and for those with metrics.
   ingressControllers: []
   monitoring: []
+
+# Holds an update of the brokers or the SQL servers while one of them is down. Needs Kubernetes 1.30, and the permission
+# to create ValidatingAdmissionPolicies. Without it, only `helm upgrade` checks the pods, and only when it starts.
+admissionPolicy: true
+
+# Of all Services. Empty for PreferDualStack in a new release, and to keep what an existing one has.
+ipFamilyPolicy: ""
 
 clusterDomain: cluster.local
 nodeSelector: {}

@@ -27,10 +27,17 @@ property() {
 
 node_port() { [ -z "${FIRST_NODE_PORT:-}" ] || echo $((FIRST_NODE_PORT + HIGHWATER_NODE_ID)); }
 
+node_host() {
+  case $NODE_IP in
+    *:*) echo "[$NODE_IP]" ;;
+    *) echo "$NODE_IP" ;;
+  esac
+}
+
 # Prints the chart's keys and those of `config`, with what only the pod knows.
 chart_keys() {
   sed -e "s/\$(POD)/$POD/g" -e "s/\$(HIGHWATER_NODE_ID)/${HIGHWATER_NODE_ID:-}/g" -e "s/\$(NODE_IP)/$NODE_IP/g" \
-    -e "s/\$(NODE_PORT)/$(node_port)/g" "$sources/config/$1"
+    -e "s/\$(NODE_HOST)/$(node_host)/g" -e "s/\$(NODE_PORT)/$(node_port)/g" "$sources/config/$1"
   echo
 }
 
@@ -61,8 +68,20 @@ rack() {
     fail "the node $NODE has no label $RACK_LABEL: add it, or change racks.topologyKey"
 }
 
+# Prints the number of shards by the rule of docs/sizing.md. The broker itself sees limits, but not requests.
+shards() {
+  count=128
+  for most in $((MILLICORES / 1000)) $(((MEMORY_MIB - 1024) / 768)) $(($(descriptors) / 256)); do
+    [ "$most" -ge "$count" ] || count=$most
+  done
+  echo $((count > 1 ? count : 1))
+}
+
+descriptors() { awk '/^Max open files/ { print $5 }' /proc/self/limits; }
+
 write_server_file() {
   {
+    [ -z "${MILLICORES:-}" ] || shards | property num.shards
     if [ -n "${RACK_LABEL:-}" ]; then
       printf broker.rack=
       rack
