@@ -14,7 +14,6 @@ use highwater_client_session::Session;
 use highwater_rest::Host as _;
 use highwater_rest::reading::client_config;
 use highwater_security::sasl::Nonces;
-use highwater_wire::AlterUserScramCredentialsRequest;
 use slog::{Logger, error, warn};
 
 use super::rest::ProxyHost;
@@ -50,8 +49,7 @@ async fn restore(
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut nonces = Nonces::new(&highwater_os::seed::<32>()?);
     let password = nonces.draw().into();
-    let request = admin::users::set_password(administrator::USER, &password, || nonces.draw().into_bytes());
-    let request = AlterUserScramCredentialsRequest { restores_administrator: true, ..request };
+    let request = admin::users::restore_administrator(administrator::USER, &password, || nonces.draw().into_bytes());
 
     let mut config = client_config(&**host);
     config.client_id = "restore-admin".to_owned();

@@ -130,7 +130,7 @@ fn an_acl_on_a_subnet_applies_to_its_addresses() {
     fixture.ok("alice", "produce orders");
 
     fixture.ok("admin", "acl create --principal alice --operation write --topic orders --host 127.0.0.0/24 --deny");
-    fixture.refused("alice", "produce orders", "TOPIC_AUTHORIZATION_FAILED");
+    fixture.refused("alice", "produce orders", "AUTHORIZATION_FAILED");
 }
 
 #[test]

@@ -428,11 +428,12 @@ fn a_partition_without_a_commit_has_a_lag_in_the_proxy_and_in_the_console() {
 fn acls_are_created_found_and_deleted_only_by_an_explicit_filter() {
     let node = Node::secured("", &[]);
     let root = node.new_user("root");
-    let mut prefixed = acl("DESCRIBE_CONFIGS", "TOPIC", "a&b");
+    let mut prefixed = acl("DESCRIBE_CONFIGS", "GROUP", "a&b");
     prefixed["pattern_type"] = "PREFIXED".into();
     root.expect(201, "POST ~/acls", prefixed.clone());
-    let batch = |operation| json!({"data": [acl("READ", "TOPIC", "a&b.c"), acl(operation, "TRANSACTIONAL_ID", "x")]});
+    let batch = |operation| json!({"data": [acl("READ", "GROUP", "a&b.c"), acl(operation, "TRANSACTIONAL_ID", "x")]});
     root.expect(400, "POST ~/acls:batch", batch("ANY"));
+    root.expect(400, "POST ~/acls", acl("READ", "TOPIC", "shop-*"));
     assert_eq!(root.column("~/acls", "operation"), json!(["DESCRIBE_CONFIGS"]));
     root.expect(201, "POST ~/acls:batch", batch("WRITE"));
 
@@ -440,7 +441,7 @@ fn acls_are_created_found_and_deleted_only_by_an_explicit_filter() {
     assert_has(found, prefixed);
     assert_eq!(root.follow(&found["metadata"]["self"])["data"], json!([found]));
     assert_eq!(root.column("~/acls?resource_type=TRANSACTIONAL_ID&host=", "operation"), json!(["WRITE"]));
-    let delete = "DELETE ~/acls?resource_type=TOPIC&pattern_type=MATCH&operation=ANY";
+    let delete = "DELETE ~/acls?resource_type=GROUP&pattern_type=MATCH&operation=ANY";
     root.expect(400, delete, NO_BODY);
     root.expect(400, &format!("{delete}&permission=ANY&resource_name="), NO_BODY);
     let deleted = root.expect(200, &format!("{delete}&permission=ANY&resource_name=a%26b.c"), NO_BODY);

@@ -69,6 +69,7 @@ fn metadata(topics: &[&str]) -> MetadataRequest {
 fn start() -> Secured {
     let fixture = Secured::start(&[
         "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
+        "http.listeners=127.0.0.1:0",
         "metrics.listener=127.0.0.1:0",
         "num.shards=2",
     ]);

@@ -8,8 +8,8 @@ use std::path::Path;
 use crate::repository::{files_ending_with, root};
 
 /// What all machines share. Every module may import these, and they import no other.
-const BOUNDARY: [&str; 9] =
-    ["event", "job", "measure", "message", "outbox", "rpc", "secret", "timeouts", "unconfirmed"];
+const BOUNDARY: [&str; 10] =
+    ["event", "job", "measure", "message", "outbox", "rpc", "secret", "timeouts", "unconfirmed", "usage"];
 
 /// Every other module, with what it may import besides the boundary.
 const IMPORTS: [(&str, &[&str]); 11] = [

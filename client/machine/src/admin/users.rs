@@ -34,6 +34,15 @@ pub fn set_password(
     AlterUserScramCredentialsRequest { upsertions: upsertions.into(), ..Default::default() }
 }
 
+/// Like [`set_password`], and makes the user the first administrator again. Only a node may send it.
+pub fn restore_administrator(
+    name: &str,
+    password: &Secret,
+    draw_salt: impl FnMut() -> Vec<u8>,
+) -> AlterUserScramCredentialsRequest {
+    AlterUserScramCredentialsRequest { restores_administrator: true, ..set_password(name, password, draw_salt) }
+}
+
 /// Deletes a user's credentials for the mechanisms with these codes.
 pub fn delete(name: &str, mechanisms: impl IntoIterator<Item = i8>) -> AlterUserScramCredentialsRequest {
     let deletions =

@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn the_digest_of_a_schema_stays_the_same() {
         let ty = Type { default: Some(Value::Int32(0)), ..Kind::Int32.into() };
-        assert_eq!(digest_of(&key(ty)), "PIN");
+        assert_eq!(digest_of(&key(ty)), "8b9d20c39a5553bb");
     }
 
     #[test]
