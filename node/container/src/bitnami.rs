@@ -15,20 +15,24 @@ const JAAS_FILES: [&str; 2] = ["/bitnami/kafka/config/kafka_jaas.conf", "/opt/bi
 const MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
 const PASSWORDS_BYTES_MAX: u64 = 1 << 16;
 
-/// Warns if the variables suggest a protection that no listener has.
-pub(crate) fn warn_if_open(variables: &Variables) {
-    let forbids_plaintext = matches!(variables.get("ALLOW_PLAINTEXT_LISTENER"), Some("no" | "false"));
-    let request = variables.starting_with(&["KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS"]);
-    let Some(request) = request.or(forbids_plaintext.then_some("ALLOW_PLAINTEXT_LISTENER")) else { return };
+/// Fails if the variables ask for a protection that no listener has, unless they also allow plaintext.
+pub(crate) fn check_protection(variables: &Variables) -> Result<(), Failure> {
+    let request = match variables.get("ALLOW_PLAINTEXT_LISTENER").map(str::to_ascii_lowercase).as_deref() {
+        Some("yes" | "true" | "1") => None,
+        Some("no" | "false" | "0") => Some("ALLOW_PLAINTEXT_LISTENER"),
+        _ => variables.starting_with(&["KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS"]),
+    };
+    let Some(request) = request else { return Ok(()) };
 
     let listeners = broker::listeners(variables);
     let mut protocols = listeners.iter().map(|listener| broker::protocol(variables, &listener.scheme));
-    if !protocols.any(|protocol| protocol == "SSL" || protocol.starts_with("SASL_")) {
-        warn(format_args!(
-            "despite {request}, clients need no password, since no listener uses SASL. Map the listeners to \
-             SASL_PLAINTEXT or SASL_SSL in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP"
-        ));
+    if protocols.any(|protocol| protocol == "SSL" || protocol.starts_with("SASL_")) {
+        return Ok(());
     }
+    Err(Failure::usage(format_args!(
+        "despite {request}, clients would need no password, since no listener uses SASL. Map the listeners to \
+         SASL_PLAINTEXT or SASL_SSL in KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP, or set ALLOW_PLAINTEXT_LISTENER=yes"
+    )))
 }
 
 /// Bitnami's scripts write its users into a JAAS entry. Its default user, whose password is public, is left out.

@@ -34,7 +34,7 @@ const INIT_SCRIPTS: &str = "/docker-entrypoint-initdb.d";
 pub(crate) fn run(mut variables: Variables, program: Program) -> Result<(), Failure> {
     let file = configuration_file(&variables);
     if file.is_none() {
-        bitnami::warn_if_open(&variables);
+        bitnami::check_protection(&variables)?;
     }
     if Path::new(INIT_SCRIPTS).exists() {
         warn(format_args!("the scripts in {INIT_SCRIPTS} are not run; run them in an init container"));

@@ -89,7 +89,7 @@ def the_snapshot_gives_way_to_a_migration(it: Capture) -> None:
 
 
 def a_slice_ends_when_a_migration_waits_for_it(it: Capture) -> None:
-    """It kept the locks of all unread tables until its time was over, and the application queued behind the migration."""
+    """It kept all unread tables locked until its time was over, and the application queued behind the migration."""
     it.sql("CREATE TABLE big (id int PRIMARY KEY); INSERT INTO big SELECT generate_series(1, 1000000); "
            "CREATE TABLE later (id int PRIMARY KEY, v text); "
            "INSERT INTO later SELECT n, repeat('v', 200) FROM generate_series(1, 100000) n")

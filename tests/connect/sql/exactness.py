@@ -165,6 +165,7 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
             wait_for("the statement", lambda: it.sql(waiters))
             it.sql("INSERT INTO unseen (note) VALUES ('prompt')")
             it.read_until("unseen", "prompt")
+            it.read_until("stamped", "prompt")
         late.result()
         it.read_until("unseen", "late")
         it.read_until("stamped", "late")

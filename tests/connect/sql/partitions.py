@@ -6,12 +6,12 @@ import time
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import wait_for
-from repairs import PARTITIONED, command, expect_copies, expect_warning, stop
+from repairs import PARTITIONED, expect_copies, expect_warning, stop
 from replicas import REPLICA
 from servers import Postgres, consume
 from setting import SCHEMALESS, Setting
 from sink import UPSERT
-from surroundings import warnings
+from surroundings import command, warnings
 
 UNAVAILABLE = "__debezium_unavailable_value"
 
@@ -96,7 +96,8 @@ def no_record_overtakes_one_under_an_earlier_key(it: Setting) -> None:
 
         for table, statements in migrations.items():
             wait_for("topic", lambda: it.read(f"epochs.public.{table}"), interval=1)  # noqa: B023
-            for statement in ["UPDATE {} SET v = 1", *statements, "UPDATE {} SET v = 2", "DELETE FROM {} WHERE id < 99"]:
+            later = ["UPDATE {} SET v = 2", "DELETE FROM {} WHERE id < 99"]
+            for statement in ["UPDATE {} SET v = 1", *statements, *later]:
                 source.sql(statement.format(table))
         wait_for("the repairs", lambda: {f"epochs.public.{table}".encode() for table in migrations}
                  <= {message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")}, interval=1)

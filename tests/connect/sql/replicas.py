@@ -4,7 +4,7 @@ from harness import wait_for
 from servers import Postgres
 from setting import SCHEMALESS, Setting
 from sink import UPSERT
-from surroundings import warnings
+from surroundings import command, warnings
 
 TRUNCATIONS = {"skipped.operations": "none"}
 REPLICA = UPSERT | {"truncate.enabled": True, "exclusive.tables": "*", "table.name.format": "${source.table}"}
@@ -13,8 +13,7 @@ REPLICA = UPSERT | {"truncate.enabled": True, "exclusive.tables": "*", "table.na
 def a_replica_follows_a_key_that_a_default_has_filled(it: Setting) -> None:
     with Postgres() as source:
         source.sql("CREATE TABLE cards (id int PRIMARY KEY, n int); INSERT INTO cards VALUES (1, 0), (2, 0), (3, 0)")
-        capture = source.capture("deck") | TRUNCATIONS
-        it.worker.put("cards-in", capture)
+        it.worker.put("cards-in", source.capture("deck") | TRUNCATIONS)
         topic = {"topics": "deck.public.cards"}
         it.sink("cards", REPLICA | topic)
         it.sink("by_hand", UPSERT | topic | {"table.name.format": "by_hand"})
@@ -30,7 +29,7 @@ def a_replica_follows_a_key_that_a_default_has_filled(it: Setting) -> None:
         advice = f"DELETE FROM {it.quote('by_hand')}"
         it.expect_failure("by_hand", advice, "snapshot SOURCE TABLE --repair")
         it.sql(advice)
-        it.worker.put("cards-in", capture | {"snapshot.mode": "when_needed"})
+        command(it, "snapshot", "cards-in", "public.cards", "--replace")
         it.worker.request("POST", "/connectors/by_hand/tasks/0/restart")
         totals = "SELECT count(*), sum(id * code), sum(n) FROM "
         for copy in "cards", "by_hand":

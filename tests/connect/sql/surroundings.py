@@ -1,5 +1,7 @@
 """The connectors beside poolers, standbys, time zones, foreign keys and changing sources."""
 
+import os
+import subprocess
 from decimal import Decimal
 
 from confluent_kafka.admin import AdminClient
@@ -7,6 +9,11 @@ from harness import wait_for
 from servers import PgBouncer, Postgres, Standby
 from setting import SCHEMALESS, Setting
 from sink import UPSERT
+
+
+def command(it: Setting, *arguments: str) -> None:
+    subprocess.run([os.environ["HIGHWATER"] + "-connect", *arguments, "--url", it.worker.url], check=True,
+                   stdout=subprocess.DEVNULL)
 
 
 def warnings(it: Setting, name: str) -> list[str]:

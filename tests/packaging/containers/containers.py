@@ -361,11 +361,15 @@ def bitnamis_users_come_from_files_and_outlast_a_command(engine):
 
 
 @case
+def a_broker_that_is_meant_to_be_closed_does_not_start_open(engine):
+    for env in [ANN, {"ALLOW_PLAINTEXT_LISTENER": "no"}]:
+        assert_stops(engine, env, "clients would need no password")
+
+
+@case
 def a_setting_without_its_effect_gets_a_warning(engine):
     for number, (env, warning) in enumerate([
-        (ANN, "clients need no password"),
-        ({"ALLOW_PLAINTEXT_LISTENER": "no"}, "clients need no password"),
-        ({"KAFKA_CLIENT_USERS": "ann"}, "defines no users"),
+        ({"KAFKA_CLIENT_USERS": "ann", "ALLOW_PLAINTEXT_LISTENER": "yes"}, "defines no users"),
         ({"KAFKA_LISTENER": "SASL_PLAINTEXT://:9092"}, "may lack the security"),
         ({"NODE_ROLE": "controller"}, "set KAFKA_PROCESS_ROLES"),
     ]):

@@ -1,4 +1,4 @@
-"""A team tries to pass each rule for topics, by every API, route, statement and connector that creates or alters one."""
+"""A team tries to pass each rule for topics, by every API, route, statement and connector."""
 
 from harness import wait_for
 from kio.schema.create_topics.v7.request import CreatableTopicConfig
