@@ -175,7 +175,8 @@ impl Usage {
 /// Keeps up to `kept_max` rows, and returns the others. Each of load, throttle time, failed authentications and errors
 /// gets its share, so that no crowd of one kind hides the worst client of another.
 pub fn split_off_quiet<T>(rows: &mut Vec<T>, kept_max: usize, usage_of: impl Fn(&T) -> &Usage) -> Vec<T> {
-    let rankings: [(fn(&Usage) -> u64, usize); 4] = [
+    type Rank = fn(&Usage) -> u64;
+    let rankings: [(Rank, usize); 4] = [
         (|usage| u64::try_from(usage.throttled.as_micros()).unwrap_or(u64::MAX), kept_max / 8),
         (|usage| usage.failed_logins, kept_max / 8),
         (Usage::error_count, kept_max / 8),

@@ -184,7 +184,9 @@ def a_key_that_could_merge_rows_is_an_error(it):
         it.expect_status("FAILED", f"{table}.id", "could merge rows")
         it.put(remedies[table])
         it.catch_up()
-    assert [[event["after"]["n"] for event in it.events(table)] for table in keys] == [[1, 2], [1, 2], [1]]
+    # The first two remedies change the key's schema, so repairs read those tables again.
+    inserted = [[event["after"]["n"] for event in it.events(table) if event["op"] == "c"] for table in keys]
+    assert inserted == [[2], [2], []], inserted
 
 
 def a_request_without_a_stream_is_rejected(it):
