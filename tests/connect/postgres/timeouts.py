@@ -6,6 +6,7 @@ import psycopg
 from capture import Capture, on_postgres18
 from harness import wait_for
 from operation import ITEMS
+from snapshot import position
 
 TIMEOUTS = ["statement_timeout", "lock_timeout", "transaction_timeout", "idle_in_transaction_session_timeout",
             "idle_session_timeout", "wal_sender_timeout", "tcp_user_timeout"]
@@ -94,12 +95,11 @@ def a_slice_ends_when_a_migration_waits_for_it(it: Capture) -> None:
            "CREATE TABLE later (id int PRIMARY KEY, v text); "
            "INSERT INTO later SELECT n, repeat('v', 200) FROM generate_series(1, 100000) n")
     it.start({"snapshot.slice.ms": 3_600_000})
-    is_locked = "SELECT FROM pg_locks WHERE relation = 'later'::regclass AND EXISTS (SELECT FROM pg_stat_activity a " \
-                "WHERE a.pid = pg_locks.pid AND query LIKE '%\"big\"%LIMIT 50000%')"
-    wait_for("the slice", lambda: it.sql(is_locked))
+    wait_for("the first rows", lambda: position(it))
+    assert it.sql("SELECT 1 FROM pg_locks WHERE relation = 'later'::regclass")
 
     it.sql("ALTER TABLE later ADD n int")
-    assert "snapshot_progress" in str(it.worker.call("GET", "/connectors/db/offsets"))
+    assert position(it), "the snapshot has ended"
 
 
 CHECKS = [no_timeout_of_the_server_restarts_the_task, setting_an_identity_does_not_block_the_application,

@@ -16,8 +16,9 @@ use ring::digest::{SHA256, digest};
 use super::Incremental;
 use crate::now_ns;
 
-/// The field of the source partition that has a topic's key.
-const PARTITION_FIELD: &str = "key_of";
+/// The field of the source partition that has a topic's key. It sorts behind `server`, since scripts expect the position
+/// in the log as a connector's first offset.
+const PARTITION_FIELD: &str = "topic_key";
 
 /// The key of each captured topic.
 pub(super) struct KeyEpochs(BTreeMap<Arc<str>, TopicKey>);
