@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { count, UNKNOWN } from "./format.js";
-import { button, empty, input } from "./widgets.js";
+import { button, empty, input, volatile } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
 /** @import { View } from "./view.js" */
@@ -24,11 +24,21 @@ const PAGE_ROWS = 50;
  * @template T
  * @param {string} name
  * @param {(row: T) => number | null | undefined} value
- * @param {(value: number | null | undefined) => string} [format]
+ * @param {(value: number | null | undefined) => Child} [format]
  * @returns {Column<T>}
  */
 export function numbers(name, value, format = count) {
   return { name, kind: "number", cell: (row) => format(value(row)), sort: (row) => value(row) ?? -1 };
+}
+
+/**
+ * @template T
+ * @param {string} name
+ * @param {(row: T) => number | null | undefined} value
+ * @param {(value: number | null | undefined) => string} [format]
+ */
+export function lagColumn(name, value, format = count) {
+  return numbers(name, value, (lag) => volatile(format(lag)));
 }
 
 /**

@@ -27,7 +27,8 @@ const NO_RESPONSE = "There is no response yet.";
 
 export class View {
   /** @type {() => Child} */
-  #render = () => h("p", { class: "loading" }, "Loading…");
+  #render = () => h("p", { class: "loading" }, this.#isOverdue ? `Loading… ${NO_RESPONSE}` : "Loading…");
+  #isOverdue = false;
   /** @type {(() => Promise<void>)[]} */
   #loaders = [];
   #loadedAt = Date.now();
@@ -50,11 +51,10 @@ export class View {
     this.params = params;
     this.signal = signal;
     this.#scheduleRefresh();
-  }
-
-  /** Whether the page shows data that it has failed to refresh. */
-  get isStale() {
-    return Boolean(this.#problem);
+    setTimeout(() => {
+      this.#isOverdue = true;
+      if (root.querySelector(".loading")) this.update();
+    }, OVERDUE_MS);
   }
 
   /** @param {string} name */
@@ -175,7 +175,9 @@ export class View {
     if (this.signal.aborted) return;
     const stale = `This page shows the state of ${clock(this.#loadedAt)}, and cannot be refreshed: ${this.#problem}`;
     const banner = Boolean(this.#problem) && h("p", { class: "banner warning", role: "alert" }, stale);
-    patch(this.root, banner, h("div", { class: this.isStale ? "page stale" : "page" }, this.#render()));
+    const page = h("div", { class: this.#problem ? "page stale" : "page" }, this.#render());
+    for (const claim of page.querySelectorAll(".stale .volatile")) claim.replaceChildren("Unknown");
+    patch(this.root, banner, page);
   }
 
   /** For data that arrives faster than it can be read. */

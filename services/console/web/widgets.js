@@ -121,12 +121,20 @@ export function badge(text, tone = "neutral") {
 }
 
 /**
+ * A state or a lag, which a page withdraws while it cannot be refreshed.
+ * @param {Child} content
+ */
+export function volatile(content) {
+  return h("span", { class: "volatile" }, content);
+}
+
+/**
  * The state of a group, a connector or a query.
  * @param {string} state
  */
 export function stateBadge(state) {
   const words = state.replace(/([a-z])([A-Z])/g, "$1 $2").toLowerCase();
-  return badge(words.charAt(0).toUpperCase() + words.slice(1), STATES[state.toLowerCase()]);
+  return volatile(badge(words.charAt(0).toUpperCase() + words.slice(1), STATES[state.toLowerCase()]));
 }
 
 /**

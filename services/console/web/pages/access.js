@@ -128,8 +128,7 @@ async function usersTab(view) {
       noun: "user",
       name,
       losesData: true,
-      consequence:
-        "The user's connections are closed, and its delegation tokens expire. Its ACLs and quotas stay.",
+      consequence: "The user's connections are closed, and its delegation tokens expire. Its ACLs and quotas stay.",
       run: async () => (await call("DELETE", "user", { name }), `Deleted ${name}.`),
     });
   const names = () => users.data.map((it) => it.name);

@@ -5,7 +5,7 @@ import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, recordRate, UNKNOWN } from "../format.js";
 import { internalSwitch, isInternalTopic, visibleRows } from "../internal.js";
 import { numbers, table } from "../table.js";
-import { badge, card, denied, empty, facts, heading, link, silentBrokers, stats, tabs } from "../widgets.js";
+import { badge, card, denied, empty, facts, heading, link, silentBrokers, stats, tabs, volatile } from "../widgets.js";
 import { brokerBadge, trafficCharts } from "./cluster.js";
 import { configurationTab } from "./configuration.js";
 
@@ -37,7 +37,7 @@ export async function brokerPage(view, id, tab = "overview") {
   if (tab === "configuration") content = await configuration(view, state.data.broker);
 
   view.show(() => [
-    heading(`Broker ${id}`, { parent: ["Cluster", "cluster"], status: brokerBadge(view, state.data.broker) }),
+    heading(`Broker ${id}`, { parent: ["Cluster", "cluster"], status: brokerBadge(state.data.broker) }),
     tabs(["cluster", id], { overview: "Overview", replicas: "Replicas", configuration: "Configuration" }, tab),
     h("div", { class: "page" }, content()),
   ]);
@@ -100,7 +100,7 @@ async function replicasTab(view, id) {
           { name: "Role", cell: roleOf, sort: roleOf },
           {
             name: "State",
-            cell: ({ is_in_sync }) => (is_in_sync ? badge("In sync", "good") : badge("Out of sync", "warning")),
+            cell: ({ is_in_sync }) => volatile(is_in_sync ? badge("In sync", "good") : badge("Out of sync", "warning")),
           },
           numbers("Size", (replica) => replica.bytes, bytes),
         ],

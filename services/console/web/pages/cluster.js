@@ -5,7 +5,19 @@ import { chart } from "../chart.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, recordRate, UNKNOWN } from "../format.js";
 import { grid, numbers, table } from "../table.js";
-import { address, badge, banner, card, denied, empty, heading, link, silentBrokers, stats } from "../widgets.js";
+import {
+  address,
+  badge,
+  banner,
+  card,
+  denied,
+  empty,
+  heading,
+  link,
+  silentBrokers,
+  stats,
+  volatile,
+} from "../widgets.js";
 import { watchFailures } from "./failures.js";
 
 /** @import { View } from "../view.js" */
@@ -46,19 +58,18 @@ export async function clusterPage(view) {
     const { brokers, silent, quorum } = cluster.data;
     const [series, problems] = [totals(brokers), problemsOf(cluster.data)];
     const [now, isDown] = [series.at(-1), cluster.data.offline > 0 || Boolean(quorum?.error)];
-    const measured = problems.length
+    const status = problems.length
       ? badge(isDown ? "Unavailable" : "Degraded", isDown ? "bad" : "warning")
       : badge("Healthy", "good");
-    const status = view.isStale ? badge("Unknown", "warning") : measured;
-    const online = view.isStale ? undefined : brokers.filter((it) => !it.is_fenced && !it.is_silent).length;
+    const online = brokers.filter((it) => !it.is_fenced && !it.is_silent).length;
     const about = h("span", { class: "muted" }, `${view.session.cluster_id} · version ${view.session.version}`);
     return [
-      heading("Cluster", { status, actions: about }),
+      heading("Cluster", { status: volatile(status), actions: about }),
       problems.length > 0 && banner(isDown ? "bad" : "warning", problems.join(" ")),
       ...(cluster.data.warnings ?? []).map((warning) => banner("warning", `Warning: ${warning}.`)),
       silentBrokers(silent),
       stats([
-        ["Brokers", count(online), `of ${brokers.length} online`],
+        ["Brokers", volatile(count(online)), `of ${brokers.length} online`],
         topicStat(cluster.data),
         ["Produced", byteRate(now?.bytes_in), now && recordRate(now.records_in)],
         ["Consumed", byteRate(now?.bytes_out)],
@@ -87,14 +98,10 @@ export function trafficCharts(view, series) {
   );
 }
 
-/**
- * @param {View} view
- * @param {Broker} broker
- */
-export function brokerBadge(view, { is_fenced, is_silent }) {
-  if (view.isStale) return badge("Unknown", "warning");
-  if (is_fenced) return badge("Fenced", "bad");
-  return is_silent ? badge("No response", "bad") : badge("Online", "good");
+/** @param {Broker} broker */
+export function brokerBadge({ is_fenced, is_silent }) {
+  if (is_fenced) return volatile(badge("Fenced", "bad"));
+  return volatile(is_silent ? badge("No response", "bad") : badge("Online", "good"));
 }
 
 /**
@@ -167,7 +174,7 @@ function brokerTable(view, rows) {
         cell: (it) => h("a", { class: "name", href: address(["cluster", String(it.id)]) }, `Broker ${it.id}`),
         sort: (it) => it.id,
       },
-      { name: "State", cell: (it) => brokerBadge(view, it) },
+      { name: "State", cell: brokerBadge },
       { name: "Address", cell: (it) => h("span", { class: "name" }, it.address ?? UNKNOWN) },
       { name: "Rack", cell: (it) => it.rack ?? UNKNOWN },
       numbers("Leaders", (it) => it.leaders),

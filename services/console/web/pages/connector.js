@@ -4,7 +4,7 @@ import { allowed, call, forward, path } from "../api.js";
 import { confirm, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { count, counted, UNKNOWN } from "../format.js";
-import { grid, numbers, ownerColumn, table } from "../table.js";
+import { grid, lagColumn, numbers, ownerColumn, table } from "../table.js";
 import { dateAndTime } from "../time.js";
 import {
   address,
@@ -273,7 +273,7 @@ function taskTable({ tasks }) {
         ],
       },
       { name: "Worker", cell: (it) => it.worker_id },
-      numbers("Lag in records", (it) => it.lag?.records),
+      lagColumn("Lag in records", (it) => it.lag?.records),
       numbers("Skipped", (it) => it.records?.skipped),
       numbers("Ignored", (it) => it.records?.ignored),
       numbers("Failures", (it) => it.failures ?? 0),

@@ -145,7 +145,9 @@ function graphOf({ topics, lags, writers }, connectors, sql) {
   /** @type {Map<string, Edge>} */
   const edges = new Map();
   const node = (/** @type {FlowNode} */ it) => (nodes.set(`${it.kind}:${it.name}`, it), `${it.kind}:${it.name}`);
-  const rates = new Map(topics.filter((it) => !isInternalTopic(it.name)).map((it) => [it.name, it.traffic?.records_in]));
+  const rates = new Map(
+    topics.filter((it) => !isInternalTopic(it.name)).map((it) => [it.name, it.traffic?.records_in]),
+  );
   const write = (/** @type {string} */ from, /** @type {string} */ name, /** @type {number=} */ added = undefined) => {
     if (!rates.has(name)) return;
     const before = edges.get(`${from} to ${name}`)?.rate;

@@ -6,7 +6,7 @@ import { confirm, dialog } from "../dialog.js";
 import { h } from "../dom.js";
 import { count, counted, duration, rate, short, UNKNOWN } from "../format.js";
 import { internalSwitch, isInternalGroup, visibleRows } from "../internal.js";
-import { grid, numbers, table } from "../table.js";
+import { grid, lagColumn, numbers, table } from "../table.js";
 import { dateAndTime, parseTime } from "../time.js";
 import {
   address,
@@ -25,6 +25,7 @@ import {
   stateBadge,
   stats,
   timeField,
+  volatile,
 } from "../widgets.js";
 import { backlogStats, queueCards } from "./share-group.js";
 
@@ -86,8 +87,8 @@ export async function groupsPage(view) {
           numbers("Members", (it) => it.members),
           numbers("Topics", (it) => it.topics),
           numbers("Progress", (it) => it.lag?.rate, rate),
-          numbers("Lag", (it) => it.lag?.lag),
-          numbers("Behind", (it) => it.lag?.lag_ms, duration),
+          lagColumn("Lag", (it) => it.lag?.lag),
+          lagColumn("Behind", (it) => it.lag?.lag_ms, duration),
         ],
       }),
     ),
@@ -154,10 +155,10 @@ function lagStats({ protocol, assignor, members, offsets, series }) {
   return stats([
     [
       "Lag",
-      count(isKnown ? offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0) : null),
+      volatile(count(isKnown ? offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0) : null)),
       `records in ${counted(offsets.length, "partition")}`,
     ],
-    ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
+    ["Behind", volatile(duration(now?.lag_ms)), "age of the oldest unread record"],
     ["Progress", rate(now?.rate), "records committed"],
     ["Members", count(members.length), [protocol, assignor].filter(Boolean).join(", ")],
   ]);
@@ -227,7 +228,7 @@ function offsetTable(view, { offsets, members }) {
             : h("a", { href: next(it), title: "Show the next records" }, count(it.committed)),
       },
       numbers("End", (it) => it.end),
-      numbers("Lag", (it) => it.lag),
+      lagColumn("Lag", (it) => it.lag),
       { name: "Client", cell: (it) => memberName(owners.get(`${it.topic}:${it.partition}`)) },
     ],
   });

@@ -4,8 +4,8 @@ import { stream } from "../api.js";
 import { dialog } from "../dialog.js";
 import { h } from "../dom.js";
 import { count, counted, duration, rate, UNKNOWN } from "../format.js";
-import { numbers, table } from "../table.js";
-import { address, banner, button, card, checkbox, empty, facts, link, stats } from "../widgets.js";
+import { lagColumn, numbers, table } from "../table.js";
+import { address, banner, button, card, checkbox, empty, facts, link, stats, volatile } from "../widgets.js";
 import { configTable } from "./configuration.js";
 import { GROUP_PREFIX } from "./dead-letters.js";
 
@@ -30,7 +30,7 @@ export function backlogStats({ offsets, members, series }) {
   const oldest = known.reduce((age, it) => Math.max(age, it.age_ms ?? -1), -1);
   const part = known.length < offsets.length ? `${count(known.length)} of ` : "";
   return stats([
-    ["Lag", total("lag"), `unfinished in ${part}${counted(offsets.length, "partition")}`],
+    ["Lag", volatile(total("lag")), `unfinished in ${part}${counted(offsets.length, "partition")}`],
     ["Oldest", oldest < 0 ? UNKNOWN : duration(oldest), "unfinished record"],
     ["Retrying", total("retrying"), "after a failed delivery"],
     ["Progress", rate(series.at(-1)?.rate), "records finished"],
@@ -119,7 +119,7 @@ function backlogTable(view, rows) {
       { name: "Topic", cell: (it) => link("topics", it.topic), sort: (it) => it.topic },
       numbers("Partition", (it) => it.partition),
       { name: "Start offset", kind: "number", cell: start },
-      numbers("Lag", (it) => it.lag),
+      lagColumn("Lag", (it) => it.lag),
       numbers("Retrying", (it) => it.retrying),
       numbers("Pending dead letters", (it) => it.pending_dead_letters),
       numbers("Oldest", (it) => it.age_ms, duration),

@@ -6,7 +6,7 @@ import { confirm, dialog, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, rate, recordRate } from "../format.js";
 import { internalSwitch, isInternalTopic, visibleRows } from "../internal.js";
-import { numbers, table } from "../table.js";
+import { lagColumn, numbers, table } from "../table.js";
 import {
   address,
   badge,
@@ -88,7 +88,7 @@ export async function topicsPage(view) {
           numbers("Offsets", (it) => it.traffic?.offsets),
           numbers("Records in", (it) => it.traffic?.records_in, rate),
           numbers("Bytes in", (it) => it.traffic?.bytes_in, byteRate),
-          numbers("Largest lag", (it) => it.lag),
+          lagColumn("Largest lag", (it) => it.lag),
         ],
       }),
     ),
@@ -163,8 +163,8 @@ function overview(view, { partitions, traffic, series, lags, silent, is_incomple
           none: empty("No group has committed an offset"),
           columns: [
             { name: "Group", cell: (it) => link("groups", it.group), sort: (it) => it.group },
-            numbers("Lag", (it) => it.lag),
-            numbers("Behind", (it) => it.lag_ms, duration),
+            lagColumn("Lag", (it) => it.lag),
+            lagColumn("Behind", (it) => it.lag_ms, duration),
           ],
         }),
       ),
