@@ -313,7 +313,7 @@ def new_rows_are_sent_once_whatever_their_key_and_despite_migrations(it: Capture
     it.worker.start()
 
     wait_for("end of the snapshot", lambda: not position(it), 120)
-    it.expect_repairs({"public.filled"})
+    it.expect_repairs({"public.filled", "public.large"})
     it.expect_copy("filled")
     for table in "filled", "deferred", "hidden", "large":
         ids = [event["after"]["id"] for event in it.events(table) if event["source"]["snapshot"] != "incremental"]

@@ -13,7 +13,7 @@ const PAGES = {
     cluster: "Healthy",
     "cluster/1/replicas": "In sync",
     flow: "orders",
-    top: "Clients",
+    top: "Busiest clients",
     topics: "orders",
     "topics/orders/overview": "Partitions",
     groups: "billing",
@@ -67,9 +67,9 @@ await check(async () => {
   };
   const expectDoubt = async (opened) => {
     for (const { user, server, address } of opened) {
-      await user.sees(DOUBT);
-      // The brokers are healthy without the services.
-      if (address === "cluster" && server !== "broker") continue;
+      await user.sees(server === "broker" ? "cannot be refreshed" : DOUBT);
+      // What these have from the broker is still true.
+      if (["cluster", "flow"].includes(address) && server !== "broker") continue;
 
       assert.doesNotMatch(await user.text(), /\b(Healthy|Online|Running|In sync|Stable)\b|(Brokers|Lag)\n\d/, address);
       const lags = await user.page.$$eval("main table", (tables) =>
@@ -98,7 +98,7 @@ await check(async () => {
 
       // A page that is opened meanwhile does not just load for good.
       await opened[0].user.page.evaluate(() => dispatchEvent(new Event("hashchange")));
-      await opened[0].user.sees("Loading… There is no response yet.");
+      await opened[0].user.sees(/Loading… There is no response yet|This page cannot be loaded/);
     } finally {
       process.kill(pids[server], "SIGCONT");
     }

@@ -5,7 +5,7 @@ import { h, s } from "../dom.js";
 import { count, duration, rate, short } from "../format.js";
 import { isInternalGroup, isInternalTopic } from "../internal.js";
 import { layOut } from "../layout.js";
-import { numbers, table } from "../table.js";
+import { lagColumn, numbers, table } from "../table.js";
 import { address, banner, card, empty, heading, incompleteList, input } from "../widgets.js";
 import { listConnectors, stateOf, topicsOf } from "./connector.js";
 import { catalog } from "./sql.js";
@@ -95,8 +95,8 @@ export async function flowPage(view) {
               { name: "From", cell: (it) => end(it.from), sort: (it) => it.from },
               { name: "To", cell: (it) => end(it.to), sort: (it) => it.to },
               numbers("Records", (it) => it.rate, rate),
-              numbers("Lag", (it) => it.lag),
-              numbers("Behind", (it) => it.lag_ms, duration),
+              lagColumn("Lag", (it) => it.lag),
+              lagColumn("Behind", (it) => it.lag_ms, duration),
             ],
           }),
         ),
