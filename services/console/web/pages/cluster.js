@@ -4,7 +4,7 @@ import { get } from "../api.js";
 import { chart } from "../chart.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, recordRate, UNKNOWN } from "../format.js";
-import { grid, numbers, table } from "../table.js";
+import { grid, lagColumn, numbers, table } from "../table.js";
 import {
   address,
   badge,
@@ -222,8 +222,8 @@ function quorumCard({ error, epoch, nodes }) {
       "Quorum",
       [
         { name: "Node", cell: (it) => h("strong", {}, it.id) },
-        { name: "Role", cell: (it) => it.role },
-        numbers("Records behind", (it) => it.behind),
+        { name: "Role", cell: (it) => volatile(it.role) },
+        lagColumn("Records behind", (it) => it.behind),
       ],
       nodes,
     ),
