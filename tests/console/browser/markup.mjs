@@ -46,7 +46,7 @@ await check(async () => {
         CREATE STREAM u AS SELECT \`${MARKUP}\` FROM s;`,
       });
       platform.cli(["user", "create", MARKUP]);
-      platform.cli(["acl", "create", "--principal", MARKUP, "--operation", "Read", "--topic", MARKUP]);
+      platform.cli(["acl", "create", "--principal", MARKUP, "--operation", "Read", "--group", MARKUP]);
       platform.cli(["quota", "set", "producer_byte_rate=1000000", "--client-id", MARKUP]);
       writeFileSync(
         join(platform.dir, "named.properties"),

@@ -15,6 +15,9 @@ from ports import free_ports
 PATIENCE_S = 60
 LAG = "highwater_group_lag_records"
 OUT_OF_SYNC = "sum(kafka_server_replicamanager_underreplicatedpartitions)"
+# This cluster has no consumer group with members, no passwords, no certificates and no transactions.
+WITHOUT_SERIES = ("highwater_group_members", "highwater_client_failed_logins", "highwater_certificate_expiry",
+                  "highwater_open_transactions", "highwater_oldest_open_transaction")
 FENCED = "sum(kafka_controller_kafkacontroller_fencedbrokercount)"
 WRITTEN = "rate(kafka_server_brokertopicmetrics_messagesin_total[3s])"
 
@@ -87,6 +90,11 @@ def main(binary, screenshot=None):
         subprocess.run(command("group", "reset-offsets", "billing", "--topic", "orders", "--to", "earliest"), check=True)
         for group in "idle", "workers":
             subprocess.run(command("group", "reset-offsets", group, "--share", "--topic", "orders", "--to", "earliest"), check=True)
+        # Any request exceeds this quota.
+        subprocess.run(command("quota", "set", "request_percentage=0.001", "--client-id", "slowed"), check=True)
+        slowed = Path(cluster.dir) / "slowed.properties"
+        slowed.write_text("client.id=slowed\n")
+        subprocess.run(command("topic", "describe", "orders", "--config", slowed), check=True)
         subprocess.run(command("bench", "write", "orders", "--rate", "600", "--seconds", "1", "--warm-up", "0"), check=True)
         with running(prometheus.command), running(command("consume", "orders", "--share-group", "workers")):
             # Two thirds of that lie in partitions which the group's coordinator does not lead.
@@ -106,8 +114,9 @@ def main(binary, screenshot=None):
                 prometheus.expect(f"{FENCED} + {OUT_OF_SYNC}", [0])
                 assert get(ports[2], "/ready") == b"ready\n"
                 linger()
-                for panel in json.loads(subprocess.check_output([binary, "metrics", "dashboard"]))["panels"]:
-                    assert panel["title"].startswith("highwater_group_members") or prometheus.values(panel["targets"][0]["expr"]), panel
+                panels = json.loads(subprocess.check_output([binary, "metrics", "dashboard"]))["panels"]
+                empty = [it["title"] for it in panels if not prometheus.values(it["targets"][0]["expr"])]
+                assert all(title.startswith(WITHOUT_SERIES) for title in empty), empty
                 if screenshot:
                     prometheus.screenshot(screenshot, [WRITTEN, OUT_OF_SYNC], int(time.monotonic() - began))
 
