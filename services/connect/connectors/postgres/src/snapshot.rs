@@ -182,8 +182,9 @@ impl Slice {
             }
 
             // Without a stream the view has no position, and one slice reads everything.
+            let is_sliced = self.view.lsn != Lsn(0);
             // A held row is read again by the next slice.
-            let may_end = self.view.lsn != Lsn(0) && has_moved_cursor && self.scan.is_some();
+            let may_end = is_sliced && has_moved_cursor && self.scan.is_some();
             if may_end && (self.timer.is_over(&shared.streamed) || self.blocks_migration(shared).await?) {
                 return Ok(Stop::Slice);
             }

@@ -648,13 +648,9 @@ impl Partition {
 
     /// The number of offsets that are unread, being written or in the sink's backlog, if there are any.
     fn lag_records(&self) -> Option<u64> {
-        let next = self
-            .backlog
-            .as_ref()
-            .map(|backlog| backlog.offset)
-            .or(self.unwritten)
-            .or(self.held_from)
-            .or(self.position)?;
+        // Records pass these stages in reverse, so the first that has any has the oldest.
+        let in_backlog = self.backlog.as_ref().map(|backlog| backlog.offset);
+        let next = in_backlog.or(self.unwritten).or(self.held_from).or(self.position)?;
         u64::try_from(self.end? - next).ok().filter(|count| *count > 0)
     }
 

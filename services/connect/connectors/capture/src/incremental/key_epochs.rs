@@ -54,7 +54,7 @@ impl<W> Incremental<W> {
             if let Some(schema) = record.key.schema.as_ref().filter(|_| !record.key.is_null()) {
                 let is_covered = std::mem::take(&mut key.follows_begin);
                 if key.adopt(schema) {
-                    offsets.push(SourceOffset { partition: partition_of(&record.topic), offset: Some(key.print()) });
+                    offsets.push(SourceOffset { partition: partition_of(&record.topic), offset: Some(key.offset()) });
                 }
                 if key.epoch != epoch_before && !is_covered {
                     rekeyed.push(table.to_owned());
@@ -108,7 +108,7 @@ impl TopicKey {
         Some(Header { key: KEY_EPOCH_HEADER.to_owned(), data })
     }
 
-    fn print(&self) -> Object {
+    fn offset(&self) -> Object {
         Object::from_iter([("schema".to_owned(), self.digest.clone().into()), ("epoch".to_owned(), self.epoch.into())])
     }
 }
