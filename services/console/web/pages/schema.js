@@ -1,6 +1,6 @@
 // The registry's subjects, their versions, and the compatibility of a new one.
 
-import { ApiError, forward, path } from "../api.js";
+import { ApiError, forward, messageOf, path } from "../api.js";
 import { confirm, dialog } from "../dialog.js";
 import { diff } from "../diff.js";
 import { h } from "../dom.js";
@@ -344,7 +344,13 @@ async function restoreDefaultLevel(subject) {
   // The registry removes only the whole configuration, which may also have an alias or rules.
   const others = Object.entries(own ?? {}).filter(([key]) => key !== "compatibilityLevel");
   if (own) await forward("registry", "DELETE", target);
-  if (others.length > 0) await forward("registry", "PUT", target, Object.fromEntries(others));
+  if (others.length > 0) {
+    const kept = Object.fromEntries(others);
+    await forward("registry", "PUT", target, kept).catch((error) => {
+      const remedy = `To restore them, send this to PUT ${target}: ${JSON.stringify(kept)}`;
+      throw new Error(`The subject's other settings were removed too. ${messageOf(error)} ${remedy}`);
+    });
+  }
   return `${subject} has the default level.`;
 }
 
