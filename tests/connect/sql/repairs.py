@@ -62,6 +62,54 @@ def a_reloaded_row_waits_until_a_truncation_has_freed_its_unique_value(it: Setti
         assert all("deadlock" in failure.lower() for failure in failures), failures
 
 
+def a_stale_row_does_not_block_the_repair_that_deletes_it(it: Setting) -> None:
+    """The repair waited for the new rows, and those for the repair, so the task failed again and again."""
+    def load(table: str, first: int) -> str:
+        return f"INSERT INTO {table} SELECT n + {first}, n FROM generate_series(1, 20) n"
+
+    steps = {
+        "twice": f"TRUNCATE twice; {load('twice', 100)}; TRUNCATE twice; {load('twice', 200)}",
+        "altered": f"TRUNCATE altered; {load('altered', 100)}; ALTER TABLE altered ADD w float DEFAULT random()",
+        "swapped": "CREATE TABLE next (LIKE swapped INCLUDING ALL); INSERT INTO next "
+                   "SELECT id + 100 * (id % 2), badge FROM swapped; DROP TABLE swapped; ALTER TABLE next RENAME TO swapped",
+    }
+    query = "SELECT id, badge FROM {} ORDER BY id"
+    with Postgres() as source:
+        for table in steps:
+            create = f"CREATE TABLE {table} (id int PRIMARY KEY, badge int UNIQUE)"
+            source.sql(f"{create}; {load(table, 0)}")
+            it.sql(create)
+        it.sql("ALTER TABLE swapped ADD note int")
+        it.worker.put("gym-in", source.capture("gym") | PARTITIONED)
+        for table in steps:
+            wait_for("topic", lambda table=table: it.read(f"gym.public.{table}"), interval=1)
+            it.sink(table, UPSERT | {"topics": f"gym.public.{table}", "table.name.format": table, "auto.evolve": True,
+                                     "exclusive.tables": table, "tasks.max": 2})
+
+        for table, statements in steps.items():
+            expect_copies(it, source, query, table, [table])
+            stop(it, table)
+            for statement in statements.split("; ") if table != "swapped" else [statements]:
+                source.sql(statement)
+        it.sql("UPDATE swapped SET note = 1")
+
+        def is_repaired(table: str) -> bool:
+            keys = [message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")]
+            return f"gym.public.{table}".encode() in keys and len(consume(it.broker.bootstrap, f"gym.public.{table}")) >= (
+                40 if table == "swapped" else 60)
+
+        for table in steps:
+            wait_for(f"the repair of {table}", lambda table=table: is_repaired(table), interval=1)
+            command(it, "resume", table)
+        for table in steps:
+            expect_copies(it, source, query, table, [table])
+            failures = [task["last_failure"] for task in it.worker.status(table)["tasks"] if task["failures"]]
+            assert all("deadlock" in failure.lower() for failure in failures), failures
+
+        # The rows that the source still has were never deleted.
+        it.expect("SELECT count(*) FROM swapped WHERE note = 1", [(10,)])
+
+
 def a_repair_follows_truncations_and_migrations_by_itself(it: Setting) -> None:
     """The copies kept the truncated rows and the old values, while all connectors ran."""
     with Postgres() as source:
@@ -495,6 +543,7 @@ CHECKS = [
     a_copy_stops_while_it_may_not_read_the_repairs,
     a_truncation_that_a_transform_drops_stops_a_copy,
     a_reloaded_row_waits_until_a_truncation_has_freed_its_unique_value,
+    a_stale_row_does_not_block_the_repair_that_deletes_it,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_replacement_spares_the_rows_of_another_connector,
     the_advice_helps_a_copy_whose_stale_row_prevents_a_new_key,

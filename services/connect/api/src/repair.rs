@@ -11,7 +11,8 @@
 //!   cancelled has no notice, and one that starts over notes new offsets.
 //! * A notice replaces the topic's earlier one, whose offsets are not higher.
 //! * The task that has partition 0 applies a notice, once all partitions are written up to the ends that they had after
-//!   the notice. No stale row can follow, and no rewritten row is missing.
+//!   the notice. No stale row can follow, and no rewritten row is missing. If a stale row blocks a new one, it may do
+//!   so from the notice's offsets on, and keeps the rows whose records are still ahead.
 //! * That task finds the rewritten keys by reading the topic again, through its own converters and transforms. It reads
 //!   as far as any task has written, so changes that were streamed meanwhile count too. Compaction keeps every key.
 //! * A sink deletes nothing if some of those records are gone, or if a row may have another writer. It stops instead.
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use highwater_formats::model::Value;
 use serde::{Deserialize, Serialize};
 
-use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, SourcePartition};
+use crate::{Data, Error, Header, Object, Pending, Record, Result, SinkOffsets, SourcePartition, TopicPartition};
 
 /// The compacted topic of notices. All groups of workers share it, and a notice's key is its topic.
 pub const TOPIC: &str = "__connect-repairs";
@@ -77,6 +78,13 @@ pub struct Notice {
     pub provenance: Provenance,
 }
 
+impl Notice {
+    /// Where the repair's records begin in a partition.
+    pub fn begin_of(&self, partition: &TopicPartition) -> i64 {
+        usize::try_from(partition.index.0).ok().and_then(|index| self.begins.get(index)).copied().unwrap_or(0)
+    }
+}
+
 /// A whole record of [`TOPIC`], as a mirror reads it in one cluster and has it published in another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoticeRecord {
@@ -99,6 +107,8 @@ pub struct Repair {
     pub routed_topic: Arc<str>,
     /// The source's, with any doubt that the sink's transforms add.
     pub provenance: Provenance,
+    /// Where its records begin. Partitions without earlier records are left out.
+    pub begins: SinkOffsets,
     /// The offsets that the sink has to reach first. Partitions without records are left out.
     pub ends: SinkOffsets,
 }
@@ -121,6 +131,9 @@ pub trait Rewritten {
 
     /// Whether some of the records so far were deleted, or could not be converted.
     fn has_gaps(&self) -> bool;
+
+    /// Starts over.
+    fn rewind(&mut self);
 }
 
 /// A target that has a document for each key, and no transactions. The worker applies its repairs.

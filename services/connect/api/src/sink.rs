@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use highwater_client_machine::TopicPartition;
 
-use crate::repair::{DocumentStore, Progress, Repair, Rewritten};
+use crate::repair::{DocumentStore, Notice, Progress, Repair, Rewritten};
 use crate::{Error, Origin, Pending, Record, Result};
 
 /// For each partition, the offset of the next record to process.
@@ -94,6 +94,9 @@ pub trait Sink {
     fn documents(&mut self) -> Option<&mut dyn DocumentStore> {
         None
     }
+
+    /// Reports the last repair of a topic of which it has any partition. The notice also has the sink's own doubts.
+    fn note_repair(&mut self, _topic: &str, _notice: Notice) {}
 
     /// Works for about a second on a repair of a topic whose partition 0 it has. Each run of the task gets the topic's
     /// last repair, also if an earlier run has applied it.

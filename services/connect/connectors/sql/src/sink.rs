@@ -6,6 +6,7 @@
 mod change;
 mod claims;
 mod column_type;
+mod conflicts;
 mod constraints;
 mod datum;
 mod definition;

@@ -137,11 +137,11 @@ impl<'a> KeyEpochs<'a> {
         let warnings = &self.run.recipe.context.warnings;
         let subject = |topic: &str| format!("new key of {topic}");
         for topic in self.reached.keys().filter(|topic| !self.waits.contains_key(*topic)) {
-            warnings.clear(WarningKind::Other, &subject(topic));
+            warnings.clear(WarningKind::StalledInput, &subject(topic));
         }
         for (topic, _) in self.waits.iter().filter(|(_, wait)| wait.checks > SILENT_CHECKS_MAX) {
             let message = format!("{topic} has a new key, and waits until all its partitions are written up to that");
-            warnings.raise(WarningKind::Other, &subject(topic), message);
+            warnings.raise(WarningKind::StalledInput, &subject(topic), message);
         }
     }
 }

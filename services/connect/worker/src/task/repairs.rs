@@ -1,10 +1,11 @@
-//! Hands the notices of [repairs](highwater_connect_api::repair) to a sink, for the topics whose partition 0 it has.
+//! Hands the notices of [repairs](highwater_connect_api::repair) to a sink, which applies those of the topics whose
+//! partition 0 it has.
 //!
 //! * A notice that is waiting or being applied is not replaced by a newer one, so frequent repairs cannot starve a sink.
 //! * A target of documents cannot store that a repair is applied. A *receipt* beside the notices does, until the sink
 //!   is moved back to records that precede the repair.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
@@ -12,7 +13,7 @@ use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_connect_api::repair::{self, DocumentStore, Notice, Progress, Repair};
-use highwater_connect_api::{Error, ErrorKind, Result, Sink, SinkOffsets};
+use highwater_connect_api::{Error, ErrorKind, Result, Sink, SinkOffsets, TopicIds};
 use highwater_wire::{ErrorCode, Isolation, records};
 
 use super::Run;
@@ -36,7 +37,7 @@ pub(super) struct Repairs<'a> {
     admin: Admin,
     /// The task's partitions, each with the group's offset at its assignment.
     assigned: SinkOffsets,
-    /// The topics whose partition 0 the task has.
+    /// The topics of these partitions.
     topics: BTreeMap<String, Topic>,
     /// Reads the notices, once their topic exists.
     session: Option<Session>,
@@ -51,8 +52,11 @@ pub(super) struct Repairs<'a> {
 
 #[derive(Default)]
 struct Topic {
+    id: Option<String>,
     /// The newest notice, unless it is taken up.
     notice: Option<Notice>,
+    /// Whether the sink knows of it.
+    is_reported: bool,
     /// The id in the sink's receipt.
     receipt: Option<i64>,
     /// The id of the last notice that was taken up.
@@ -80,29 +84,29 @@ impl<'a> Repairs<'a> {
         }
     }
 
-    pub fn open(&mut self, partitions: &[TopicPartition], committed: &SinkOffsets) {
-        for partition in partitions {
+    pub fn open(&mut self, partitions: &[TopicPartition], committed: &SinkOffsets, topic_ids: &TopicIds) {
+        for partition @ TopicPartition { topic, index } in partitions {
             self.assigned.insert(partition.clone(), committed.get(partition).copied().unwrap_or(0));
-        }
-        for topic in first_partitions(partitions) {
-            self.topics.insert(topic.clone(), Topic::default());
-            // The session has passed over this topic's notices.
-            self.session = None;
+            if index.0 == 0 || !self.topics.contains_key(topic) {
+                self.topics.insert(topic.clone(), Topic { id: topic_ids.get(topic).cloned(), ..Topic::default() });
+                // The session has passed over this topic's notices.
+                self.session = None;
+            }
         }
     }
 
     pub fn close(&mut self, partitions: &[TopicPartition]) {
         self.assigned.retain(|partition, _| !partitions.contains(partition));
-        for topic in first_partitions(partitions) {
-            self.topics.remove(topic);
-            self.pending.retain(|job| job.repair.topic != *topic);
-        }
+        let names: BTreeSet<_> = self.assigned.keys().map(|partition| &partition.topic).collect();
+        self.topics.retain(|name, _| names.contains(name));
+        self.pending.retain(|job| self.assigned.contains_key(&first_partition(&job.repair.topic)));
     }
 
     /// Takes the new notices, and lets the sink work on them for about a second.
     pub async fn advance(&mut self, pipeline: &mut Pipeline, sink: &mut dyn Sink) -> Result<()> {
         self.maybe_subscribe().await?;
         self.receive();
+        self.report_notices(pipeline, sink);
 
         let host = &*self.run.host;
         let deadline = host.now().mono + TURN_MAX;
@@ -191,7 +195,7 @@ impl<'a> Repairs<'a> {
             Some(Ok(None)) => self.denial = None,
             Some(Ok(Some(_))) => {
                 let session = self.session.insert(open_session(self.run)?);
-                let partition = TopicPartition::new(repair::TOPIC, PartitionIndex(0));
+                let partition = first_partition(repair::TOPIC);
                 session.operate(Operation::Assign { partition, from: Position::Earliest });
                 self.is_current = false;
             }
@@ -236,8 +240,23 @@ impl<'a> Repairs<'a> {
         let value = record.value.as_deref().unwrap_or_default();
         if key == name {
             topic.notice = serde_json::from_slice(value).ok().filter(|notice: &Notice| topic.taken != Some(notice.id));
+            topic.is_reported = false;
         } else if is_receipt {
             topic.receipt = serde_json::from_slice(value).ok();
+        }
+    }
+
+    /// Adds the sink's doubt to the new notices, and reports them.
+    fn report_notices(&mut self, pipeline: &Pipeline, sink: &mut dyn Sink) {
+        for (name, topic) in self.topics.iter_mut().filter(|(_, topic)| !topic.is_reported) {
+            topic.is_reported = true;
+            let Some(notice) = &mut topic.notice else { continue };
+            if pipeline.has_filter() {
+                notice.provenance.doubt.get_or_insert_with(|| "a filter of the sink may drop rows".to_owned());
+            }
+            if topic.id.as_ref() == Some(&notice.topic_id) {
+                sink.note_repair(name, notice.clone());
+            }
         }
     }
 
@@ -246,8 +265,9 @@ impl<'a> Repairs<'a> {
             return None;
         }
 
-        let is_pending = |name: &String| self.pending.iter().any(|job| job.repair.topic == *name);
-        let (name, topic) = self.topics.iter_mut().find(|(name, topic)| topic.notice.is_some() && !is_pending(name))?;
+        let is_pending = |name: &str| self.pending.iter().any(|job| job.repair.topic == name);
+        let is_due = |name: &str| self.assigned.contains_key(&first_partition(name)) && !is_pending(name);
+        let (name, topic) = self.topics.iter_mut().find(|(name, topic)| topic.notice.is_some() && is_due(name))?;
         let notice = topic.notice.take()?;
         topic.taken = Some(notice.id);
         Some((name.clone(), notice))
@@ -286,9 +306,7 @@ impl<'a> Repairs<'a> {
         pipeline: &mut Pipeline,
         sink: &mut dyn Sink,
     ) -> Result<Option<Job>> {
-        let is_truncation = !notice.ends.is_empty() && notice.ends == notice.begins;
-        let Notice { id, topic_id, begins, mut provenance, .. } = notice;
-        let layout = self.admin.layout(&topic).await?.filter(|layout| topic_id == layout.id.to_string());
+        let layout = self.admin.layout(&topic).await?.filter(|layout| notice.topic_id == layout.id.to_string());
         let Some(layout) = layout else { return Ok(None) };
 
         let route = pipeline.route(topic.as_str().into())?;
@@ -298,18 +316,23 @@ impl<'a> Repairs<'a> {
 
         let starts = self.admin.list_offsets(&topic, layout, EARLIEST, Isolation::ReadUncommitted).await?;
         let mut ends = self.admin.list_offsets(&topic, layout, LATEST, Isolation::ReadUncommitted).await?;
-        // Compaction may have moved a repair's rows up to here. A truncation has none, and may block later records.
-        if is_truncation {
-            for (partition, end) in &mut ends {
-                *end = begins.get(partition.index.0 as usize).map_or(0, |begin| *begin.min(end));
-            }
+        let mut begins = ends.clone();
+        for (partition, offset) in &mut begins {
+            *offset = notice.begin_of(partition).min(*offset);
         }
-        ends.retain(|partition, end| starts.get(partition) < Some(end));
 
-        let filter = pipeline.has_filter().then(|| "a filter of the sink may drop rows".to_owned());
-        provenance.doubt = provenance.doubt.or(filter);
-        let repair = Repair { id, topic, routed_topic: route.topic, provenance, ends };
-        Ok(Some(Job { repair, cursor: Cursor::new(begins), prune: Prune::default() }))
+        // Compaction may have moved a repair's rows up to the ends. A truncation has none, and may block later records.
+        let is_truncation = !notice.ends.is_empty() && notice.ends == notice.begins;
+        if is_truncation {
+            ends = begins.clone();
+        }
+        for offsets in [&mut begins, &mut ends] {
+            offsets.retain(|partition, offset| starts.get(partition) < Some(offset));
+        }
+
+        let Notice { id, provenance, .. } = notice;
+        let repair = Repair { id, topic, routed_topic: route.topic, provenance, begins, ends };
+        Ok(Some(Job { repair, cursor: Cursor::new(notice.begins), prune: Prune::default() }))
     }
 }
 
@@ -324,6 +347,6 @@ pub(super) fn is_copy(sink: &mut dyn Sink, topic: &str) -> Result<bool> {
     }
 }
 
-fn first_partitions(partitions: &[TopicPartition]) -> impl Iterator<Item = &String> {
-    partitions.iter().filter(|partition| partition.index.0 == 0).map(|partition| &partition.topic)
+fn first_partition(topic: &str) -> TopicPartition {
+    TopicPartition::new(topic, PartitionIndex(0))
 }

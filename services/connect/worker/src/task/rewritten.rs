@@ -168,6 +168,10 @@ impl Rewritten for Rereader<'_> {
     fn has_gaps(&self) -> bool {
         self.cursor.has_gaps
     }
+
+    fn rewind(&mut self) {
+        self.cursor.rewind();
+    }
 }
 
 /// A consumer with the sink's credentials, which reports a position that is out of range.

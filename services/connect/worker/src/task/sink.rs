@@ -211,7 +211,7 @@ impl Reader<'_> {
         }
 
         if self.sink.follows_repairs() {
-            self.repairs.open(&partitions, &committed);
+            self.repairs.open(&partitions, &committed, &printed);
         }
 
         let reset = self.run.recipe.offset_reset()?.position().unwrap_or(Position::Earliest);

@@ -23,6 +23,8 @@ pub struct Entry {
     pub origin: Origin,
     /// Whether it is a change of a captured table, whose other rows may be outdated in the copy.
     pub is_captured: bool,
+    /// Whether a later repair writes or deletes its row.
+    pub is_superseded: bool,
 }
 
 /// An entry that fails now, and may succeed after other writes.
@@ -113,13 +115,14 @@ impl Failures {
     }
 
     fn add(&mut self, entries: &[Entry], position: usize, error: Error, connection: &Connection) {
-        let Entry { write, origin, is_captured } = &entries[position];
+        let Entry { write, origin, is_captured, is_superseded } = &entries[position];
         let error = error.about(&write.table.name);
         let is_foreign_key = connection.has_violated_foreign_key();
         if is_foreign_key || *is_captured && connection.may_have_conflicted(write.table.unique_keys.len()) {
             // The parent may be gone for good, or a later row may have the unique value. The source has then changed or
             // deleted this row too.
-            if !is_overwritten(entries, position) {
+            let is_needed = !is_superseded || !write.before.is_empty();
+            if is_needed && !is_overwritten(entries, position) {
                 let error = error.with_remedy(match is_foreign_key {
                     true => "If the source enforces this foreign key, set foreign.key.checks=false.",
                     false => "If a row that the source no longer has is in the way, delete it from the copy.",

@@ -5,7 +5,8 @@
 //!   successor reads the offset, or it writes nothing. That also settles a commit whose outcome its task never learned.
 //! * Rows are never deleted, so an epoch never repeats.
 //! * An offset counts only for the topic whose id is beside it. One without an id is adopted at the next takeover.
-//! * A topic's row for the partition -1 has the id of the last repair that was applied, in place of an offset.
+//! * A topic's row for the partition -1 has the id of the last repair that was applied, in place of an offset. That for
+//!   -2 has the id of one for which a blocked row waits.
 //! * The *leader epoch* is Kafka's. It shows whether the cluster was restored after the offset was stored.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +47,15 @@ pub struct OffsetTable {
 struct Columns {
     has_topic_ids: bool,
     has_leader_epochs: bool,
+}
+
+/// What all tasks have committed for one topic.
+pub struct TopicProgress {
+    pub offsets: SinkOffsets,
+    /// The id of the last repair that was applied.
+    pub repair: Option<i64>,
+    /// Whether a row has since been blocked by one that may be stale.
+    pub has_conflict: bool,
 }
 
 /// A partition's epoch and offset.
@@ -169,13 +179,8 @@ impl OffsetTable {
         format!("SELECT partition_id, next_offset FROM {} WHERE {} AND topic = {topic}", self.table, self.is_own())
     }
 
-    /// The committed offsets of a topic, and its last repair. With `locks`, no task commits until the transaction ends.
-    pub async fn read_topic(
-        &self,
-        connection: &mut Connection,
-        topic: &str,
-        locks: bool,
-    ) -> Result<(SinkOffsets, Option<i64>)> {
+    /// Reads the rows of a topic. With `locks`, no task commits until the transaction ends.
+    pub async fn read_topic(&self, connection: &mut Connection, topic: &str, locks: bool) -> Result<TopicProgress> {
         let query = format!("{}{}", self.query_of_topic(topic), if locks { " FOR UPDATE" } else { "" });
         let rows = connection.query(&query).await?;
         let offsets = rows.iter().filter_map(|row| {
@@ -184,11 +189,18 @@ impl OffsetTable {
 
         let mut offsets: SinkOffsets = offsets.collect();
         let repair = offsets.remove(&repair_row(topic));
-        Ok((offsets, repair))
+        let has_conflict = offsets.remove(&conflict_row(topic)).is_some_and(|awaited| repair != Some(awaited));
+        Ok(TopicProgress { offsets, repair, has_conflict })
+    }
+
+    /// Tells the task that applies a topic's repairs that a blocked row waits for this one. Needs no transaction.
+    pub async fn report_conflict(&self, connection: &mut Connection, topic: &str, id: i64) -> Result<()> {
+        connection.execute(&self.store([(&conflict_row(topic), Some(id))].into_iter())).await
     }
 
     /// Notes that a repair is applied, and commits.
     pub async fn commit_repair(&self, connection: &mut Connection, topic: &str, id: i64) -> Result<()> {
+        connection.execute(&self.update(&conflict_row(topic), "next_offset = NULL")).await?;
         self.commit(connection, &SinkOffsets::from([(repair_row(topic), id)])).await
     }
 
@@ -397,4 +409,8 @@ impl OffsetTable {
 
 fn repair_row(topic: &str) -> TopicPartition {
     TopicPartition::new(topic, PartitionIndex(-1))
+}
+
+fn conflict_row(topic: &str) -> TopicPartition {
+    TopicPartition::new(topic, PartitionIndex(-2))
 }

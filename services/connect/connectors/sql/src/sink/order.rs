@@ -65,7 +65,7 @@ impl Order {
 
         let mut older = self.topics().offsets_before(&own.topic, timestamp).await?;
         older.remove(own);
-        let (committed, _) = offsets.read_topic(connection, &own.topic, false).await?;
+        let committed = offsets.read_topic(connection, &own.topic, false).await?.offsets;
         Ok(older.iter().any(|(partition, range)| {
             let next = committed.get(partition).copied().unwrap_or(range.start);
             next < range.end && !range.is_empty()

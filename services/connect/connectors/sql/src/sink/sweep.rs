@@ -1,6 +1,8 @@
 //! Applies a [repair](highwater_connect_api::repair): deletes the rows of a table that it has not written again.
 //!
-//! * Only records below the committed offsets are read again, so each finds the row that it has written.
+//! * The records below the committed offsets are read again, so each finds the row that it has written.
+//! * If a [conflict](super::conflicts) keeps the sink from the repair's end, an earlier pass reads up to there. The
+//!   rows that are yet to be written again then stay too.
 //! * The last of them are read while the offsets of all partitions are locked, so no task can add a row unseen.
 //! * The deletion and the repair's id are committed together. Until then a crash only repeats the work.
 //! * If a row would be deleted that the sink cannot account for, the task fails and deletes none.
@@ -18,7 +20,7 @@ use super::change::{Change, Extras};
 use super::claims::Claims;
 use super::constraints;
 use super::datum::Datum;
-use super::offsets::OffsetTable;
+use super::offsets::{OffsetTable, TopicProgress};
 use super::seen::SeenRows;
 use super::settings::{Action, Settings};
 use super::tables::Table;
@@ -53,28 +55,34 @@ struct Sweep {
     seen: SeenRows,
     /// Whether a record has a row that the sink cannot find by its key.
     has_gaps: bool,
+    /// Whether it is in the pass that reads ahead of the sink.
+    is_ahead: bool,
 }
 
 impl Sweeps {
     pub async fn advance(&mut self, mut sweeper: Sweeper<'_>) -> Result<Progress> {
-        let Repair { topic, id, ends, .. } = sweeper.repair;
+        let Repair { topic, id, begins, ends, .. } = sweeper.repair;
         let current = self.current.take();
-        let (committed, applied) = sweeper.offsets.read_topic(sweeper.connection, topic, false).await?;
+        let TopicProgress { offsets: committed, repair: applied, has_conflict } =
+            sweeper.offsets.read_topic(sweeper.connection, topic, false).await?;
         if applied == Some(*id) {
             return Ok(Progress::Done);
         }
-        if ends.iter().any(|(partition, end)| committed.get(partition) < Some(end)) {
+
+        let is_below =
+            |marks: &SinkOffsets| marks.iter().any(|(partition, mark)| committed.get(partition) < Some(mark));
+        if is_below(if has_conflict { begins } else { ends }) {
             return Ok(Progress::Waiting);
         }
 
         let mut sweep = match current {
             Some(sweep) => sweep,
-            None => match sweeper.begin().await? {
+            None => match sweeper.begin(is_below(ends)).await? {
                 Some(sweep) => sweep,
                 None => return Ok(Progress::Done),
             },
         };
-        if !sweeper.read(&mut sweep, &committed, Some(Instant::now() + TURN)).await? {
+        if !sweeper.take_turn(&mut sweep, &committed).await? {
             self.current = Some(sweep);
             return Ok(Progress::Working);
         }
@@ -108,7 +116,7 @@ impl Sweeps {
 
 impl Sweeper<'_> {
     /// `None` if the table has no rows, which ends the repair.
-    async fn begin(&mut self) -> Result<Option<Sweep>> {
+    async fn begin(&mut self, is_ahead: bool) -> Result<Option<Sweep>> {
         let Repair { topic, id, routed_topic, provenance, .. } = self.repair;
         let field = |(name, value): (&String, &serde_json::Value)| {
             Some((Value::String(name.clone()), Value::String(value.as_str()?.to_owned())))
@@ -126,7 +134,23 @@ impl Sweeper<'_> {
 
         let owner = self.offsets.query_of_topic(topic);
         let seen = SeenRows::open(self.connection, self.settings, Rc::new(table), &owner, *id).await?;
-        Ok(Some(Sweep { topic: topic.clone(), table: name, seen, has_gaps: false }))
+        Ok(Some(Sweep { topic: topic.clone(), table: name, seen, has_gaps: false, is_ahead }))
+    }
+
+    /// Reads for one turn. Returns whether the sweep has reached the committed offsets.
+    async fn take_turn(&mut self, sweep: &mut Sweep, committed: &SinkOffsets) -> Result<bool> {
+        let deadline = Some(Instant::now() + TURN);
+        if sweep.is_ahead {
+            if !self.read(sweep, &self.repair.ends, deadline).await? {
+                return Ok(false);
+            }
+
+            // A record that was ahead may have added its row by now.
+            sweep.is_ahead = false;
+            sweep.has_gaps |= self.rows.has_gaps();
+            self.rows.rewind();
+        }
+        self.read(sweep, committed, deadline).await
     }
 
     /// Notes the rows of the records below `ends`. Returns false if the deadline has come first.
@@ -144,7 +168,7 @@ impl Sweeper<'_> {
     async fn finish(&mut self, sweep: &mut Sweep) -> Result<Progress> {
         let Repair { topic, id, .. } = self.repair;
         self.lock().await?;
-        let (committed, _) = self.offsets.read_topic(self.connection, topic, true).await?;
+        let committed = self.offsets.read_topic(self.connection, topic, true).await?.offsets;
 
         // The query holds off migrations until the transaction ends.
         self.connection.exists(&format!("SELECT 1 FROM {}", sweep.seen.table.name)).await?;
@@ -163,7 +187,7 @@ impl Sweeper<'_> {
             self.connection.execute(&format!("DELETE {others}")).await?;
 
             // No lock keeps out the task of a new partition, or a sink of another topic.
-            let (now, _) = self.offsets.read_topic(self.connection, topic, false).await?;
+            let now = self.offsets.read_topic(self.connection, topic, false).await?.offsets;
             if now != committed || self.obstacle(sweep).await?.is_some() {
                 return self.abandon().await;
             }

@@ -8,13 +8,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use highwater_connect_api::repair::{self, Progress, Repair, Rewritten};
+use highwater_connect_api::repair::{self, Notice, Progress, Repair, Rewritten};
 use highwater_connect_api::{
     Backlog, Error, ErrorKind, Flush, LeaderEpochs, Origin, Pending, Record, Rejections, Result, Sink, SinkBatch,
     SinkOffsets, TopicIds, TopicLookup, TopicPartition, WarningKind, Warnings,
 };
 
 use super::change::{Change, Extras};
+use super::conflicts::Conflicts;
 use super::constraints;
 use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_partial_key, warn_of_removed_rows};
 use super::isolation::{self, Entry, Failures, Violation};
@@ -36,8 +37,6 @@ use crate::dialect::TableName;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the other partitions are written before those that wait for a foreign key are tried again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a captured row waits for another partition or a repair to free its value in a unique index.
-const CONFLICT_WAIT: Duration = Duration::from_secs(15);
 /// After this long, a wait is reported.
 const WAIT_WARNING: Duration = Duration::from_secs(5);
 /// How long a migration waits at least, for older records of other partitions that have the same timestamp.
@@ -56,6 +55,8 @@ pub struct SinkTask {
     sweeps: Sweeps,
     /// The offsets that were committed since the last flush.
     committed: SinkOffsets,
+    /// The partitions that had records in the queue after the last call.
+    waiting: BTreeSet<TopicPartition>,
     last_used: Instant,
     last_retried: Instant,
 }
@@ -66,6 +67,7 @@ struct Writer {
     settings: Rc<Settings>,
     tables: Tables,
     order: Order,
+    conflicts: Conflicts,
     moved_table_prepared_at: Option<Instant>,
     warnings: Warnings,
 }
@@ -96,6 +98,7 @@ impl SinkTask {
                 settings: Rc::new(settings),
                 tables,
                 order: Order::default(),
+                conflicts: Conflicts::default(),
                 moved_table_prepared_at: None,
                 warnings,
             },
@@ -104,6 +107,7 @@ impl SinkTask {
             outdated: OutdatedTables::default(),
             sweeps: Sweeps::default(),
             committed: SinkOffsets::new(),
+            waiting: BTreeSet::new(),
             last_used: Instant::now(),
             last_retried: Instant::now(),
         }
@@ -179,13 +183,13 @@ impl SinkTask {
             // A violation is final only if every other write has had its chance.
             let Failures { mut refused, mut violations, .. } = failures;
             if refused.is_empty() && !is_shortened {
-                let is_overdue = |violation: &mut Violation| {
-                    let wait =
-                        if violation.is_foreign_key { self.writer.settings.foreign_key_wait } else { CONFLICT_WAIT };
-                    self.queue.age(&prepared.entries[violation.position].origin) >= wait
-                };
-                let overdue = violations.extract_if(.., is_overdue);
-                refused.extend(overdue.map(|violation| (violation.position, violation.error)));
+                for violation in std::mem::take(&mut violations) {
+                    if self.is_overdue(&violation, &prepared.entries[violation.position].origin).await? {
+                        refused.push((violation.position, violation.error));
+                    } else {
+                        violations.push(violation);
+                    }
+                }
             }
             if refused.is_empty() {
                 self.postpone(prepared, &violations);
@@ -199,6 +203,15 @@ impl SinkTask {
             }
             prepared.rejected.reverse();
         }
+    }
+
+    async fn is_overdue(&mut self, violation: &Violation, origin: &Origin) -> Result<bool> {
+        let Writer { connection, settings, conflicts, .. } = &mut self.writer;
+        let age = self.queue.age(origin);
+        if violation.is_foreign_key {
+            return Ok(age >= settings.foreign_key_wait);
+        }
+        conflicts.is_overdue(connection, &self.offsets, origin, age).await
     }
 
     /// Ends each partition before its first violation.
@@ -241,9 +254,12 @@ impl SinkTask {
         Ok(failures)
     }
 
-    fn clear_ended_waits(&self) {
-        let waiting: BTreeSet<_> = self.queue.ends().keys().map(TopicPartition::to_string).collect();
-        self.writer.warnings.retain(WarningKind::StalledInput, |partition| waiting.contains(partition));
+    fn clear_ended_waits(&mut self) {
+        let waiting = self.queue.ends().into_keys().collect();
+        for partition in self.waiting.difference(&waiting) {
+            self.writer.warnings.clear(WarningKind::StalledInput, &partition.to_string());
+        }
+        self.waiting = waiting;
     }
 }
 
@@ -381,7 +397,8 @@ impl Writer {
 
         prepared.tables.insert(change.table);
         let is_captured = change.lineage.is_some();
-        prepared.entries.push(Entry { write, origin: origin(record).clone(), is_captured });
+        let is_superseded = self.conflicts.is_superseded(origin(record), settings);
+        prepared.entries.push(Entry { write, origin: origin(record).clone(), is_captured, is_superseded });
         Ok(true)
     }
 
@@ -526,6 +543,10 @@ impl Sink for SinkTask {
 
     fn follows_repairs(&self) -> bool {
         self.writer.settings.follows_repairs()
+    }
+
+    fn note_repair(&mut self, topic: &str, notice: Notice) {
+        self.writer.conflicts.note_repair(topic, notice);
     }
 
     fn repair<'a>(&'a mut self, repair: &'a Repair, rows: &'a mut dyn Rewritten) -> Pending<'a, Result<Progress>> {
