@@ -192,6 +192,11 @@ impl Client {
         self.metadata.topic_id(topic)
     }
 
+    /// A topic's number of partitions in the same metadata.
+    pub fn partition_count(&self, topic: &str) -> Option<usize> {
+        self.metadata.partition_count(topic)?.ok()
+    }
+
     /// The offset from which an assigned partition is fetched next; `None` while it is looked up.
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.consumer.position(partition)

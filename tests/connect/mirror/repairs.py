@@ -5,7 +5,7 @@ import time
 
 import psycopg
 from confluent_kafka import OFFSET_END, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 from harness import Broker, wait_for
 from servers import Postgres, Worker, consume, produce, wait_for_messages
 
@@ -187,6 +187,37 @@ def a_source_that_denies_its_notices_is_still_copied(target: Broker, worker: Wor
         assert "warnings" not in str(worker.status("plain")), worker.status("plain")
 
 
+def a_new_key_epoch_is_copied_after_all_older_records(source: Broker, target: Broker, worker: Worker) -> None:
+    """The short partition was ahead, so a sink wrote its row before the older one of the other partition."""
+    epoch = "__highwater.key.epoch"
+    for broker, topic in (source, "rekeyed"), (target, "east.rekeyed"):
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+        admin.create_topics([NewTopic(topic, 3)])[topic].result()
+
+    producer = Producer({"bootstrap.servers": source.bootstrap})
+    for _ in range(600):
+        producer.produce("rekeyed", bytes(50_000), partition=1)
+    for number in "57":
+        producer.produce("rekeyed", number, partition=0, headers={epoch: number})
+    producer.produce("rekeyed", "6", partition=1, headers={epoch: "6"})
+    assert producer.flush(60) == 0
+
+    def ends() -> list[int]:
+        """Partition 0 is looked up first, so the other cannot seem to be behind it."""
+        partitions = [TopicPartition("east.rekeyed", index) for index in (0, 1)]
+        return [admin.list_offsets({it: OffsetSpec.latest()})[it].result().offset for it in partitions]
+
+    def has_begun() -> bool:
+        short, long = ends()
+        assert short == 0 or long >= 600, (short, long)
+        return short > 0
+
+    worker.put("rekeyed", mirror_keys(source, "rekeyed") | {"tasks.max": 1})
+    wait_for("the new epoch", has_begun, interval=0.01)
+    wait_for_messages(target.bootstrap, "east.rekeyed", 603)
+    worker.call("DELETE", "/connectors/rekeyed")
+
+
 def main() -> None:
     with (Postgres() as database, Broker() as source, Broker() as target, Worker(source.bootstrap) as capture,
           Worker(target.bootstrap) as worker):
@@ -197,6 +228,8 @@ def main() -> None:
                       a_repair_in_a_new_source_topic_begins_after_the_old_records):
             check(pipeline)
             print(f"mirror: {check.__name__} passed", flush=True)
+        a_new_key_epoch_is_copied_after_all_older_records(source, target, worker)
+        print("mirror: a_new_key_epoch_is_copied_after_all_older_records passed", flush=True)
         a_source_that_denies_its_notices_is_still_copied(target, worker)
     print("mirror: a_source_that_denies_its_notices_is_still_copied passed")
 

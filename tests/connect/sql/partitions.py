@@ -4,7 +4,7 @@ import json
 import time
 
 from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from harness import wait_for
 from repairs import PARTITIONED, expect_copies, expect_warning, stop
 from replicas import REPLICA
@@ -109,6 +109,28 @@ def no_record_overtakes_one_under_an_earlier_key(it: Setting) -> None:
         it.worker.call("DELETE", "/connectors/epochs-in")
 
 
+def no_record_overtakes_one_from_before_partitions_were_added(it: Setting) -> None:
+    """A key's newer records were in the new partitions, which a sink that lagged read first."""
+    topic = "grown.public.grown"
+    with Postgres() as source:
+        source.sql("CREATE TABLE grown (id int PRIMARY KEY, v text);"
+                   "INSERT INTO grown SELECT n, repeat('old', 300) FROM generate_series(1, 3000) n")
+        it.worker.put("grown-in", source.capture("grown"))
+        wait_for("the rows", lambda: len(consume(it.broker.bootstrap, topic)) == 3000, interval=1)
+        stop(it, "grown-in")
+        admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
+        admin.create_partitions([NewPartitions(topic, 4)])[topic].result()
+        source.sql("UPDATE grown SET v = 'new'; DELETE FROM grown WHERE id > 2900")
+        command(it, "resume", "grown-in")
+        wait_for("the changes", lambda: len(consume(it.broker.bootstrap, topic)) >= 6200, interval=1)
+
+        it.sink("grown", UPSERT | {"topics": topic, "table.name.format": "grown", "tasks.max": 2})
+        wait_for("the repair", lambda: topic.encode() in
+                 {message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")}, interval=1)
+        it.expect("SELECT max(v), count(*) FROM grown", [("new", 2900)])
+        it.worker.call("DELETE", "/connectors/grown-in")
+
+
 def a_large_value_waits_for_its_old_key(it: Setting) -> None:
     """The insert overtook the last update of the old key, and copied the older value."""
     topic = Topic(it, "drafts")
@@ -178,6 +200,7 @@ CHECKS = [
     a_migration_waits_for_the_older_records_of_other_partitions,
     a_partition_that_has_overtaken_a_new_key_is_repaired,
     no_record_overtakes_one_under_an_earlier_key,
+    no_record_overtakes_one_from_before_partitions_were_added,
     a_large_value_waits_for_its_old_key,
     tasks_that_lag_follow_changes_that_span_partitions,
 ]

@@ -35,11 +35,13 @@ pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
 pub const DOUBT_HEADER: &str = "__highwater.doubt";
 /// The header that identifies the columns in each record of a captured table.
 pub const COLUMNS_HEADER: &str = "__highwater.columns";
-/// The header of each record of a table whose key has changed, with a number that each change raises. A row's records of
+/// The header of each record of a table whose key or partitions have changed, with a number that each change raises. A row's records of
 /// different *key epochs* can be in different partitions, so copies apply all records of an epoch before the next.
 pub const KEY_EPOCH_HEADER: &str = "__highwater.key.epoch";
 /// The field of the source partition in which the worker keeps the offsets of a topic's last repair.
 const PARTITION_FIELD: &str = "repair_of";
+/// The same for its number of partitions. It sorts behind `server`, since scripts expect the position as the first offset.
+const COUNT_FIELD: &str = "topic_partitions";
 
 /// The begin or the end of a repair, as its source reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -187,6 +189,12 @@ pub fn scattered_rows(topic: &str) -> Error {
         .with_remedy("Delete them from the copies yourself, and set repair.delete.enabled=false.")
 }
 
+/// The number in the [`KEY_EPOCH_HEADER`] among a raw record's headers, or else 0.
+pub fn key_epoch(headers: &[(String, Option<impl AsRef<[u8]>>)]) -> i64 {
+    let header = headers.iter().find(|(key, _)| key == KEY_EPOCH_HEADER);
+    header.and_then(|(_, value)| str::from_utf8(value.as_ref()?.as_ref()).ok()?.parse().ok()).unwrap_or(0)
+}
+
 /// Whether a record has the [`ANNOUNCED_HEADER`].
 pub fn is_announced(record: &Record) -> bool {
     record.headers.iter().any(|header| header.key == ANNOUNCED_HEADER)
@@ -207,7 +215,17 @@ pub fn partition_of(topic: &str) -> SourcePartition {
     SourcePartition::new([(PARTITION_FIELD, topic)])
 }
 
-/// Whether a source partition is one of [`partition_of`].
+/// The source partition in which the worker keeps a topic's number of partitions.
+pub fn partition_of_count(topic: &str) -> SourcePartition {
+    SourcePartition::new([(COUNT_FIELD, topic)])
+}
+
+/// The reverse of [`partition_of_count`].
+pub fn counted_topic(partition: &SourcePartition) -> Option<String> {
+    partition.fields().get(COUNT_FIELD)?.as_str().map(str::to_owned)
+}
+
+/// Whether a source partition is one of these two kinds.
 pub fn owns(partition: &SourcePartition) -> bool {
-    partition.fields().contains_key(PARTITION_FIELD)
+    partition.fields().contains_key(PARTITION_FIELD) || counted_topic(partition).is_some()
 }

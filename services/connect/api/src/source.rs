@@ -22,6 +22,10 @@ pub trait Source {
         Vec::new()
     }
 
+    /// Reports how often the captured records for `topic`, before any transform, have met another number of partitions.
+    /// The same report may come again.
+    fn note_partition_changes(&mut self, _topic: &str, _changes: u64) {}
+
     /// The notices of another cluster's repairs that are committed with the last batch, which must have an offset.
     fn take_notices(&mut self) -> Vec<repair::NoticeRecord> {
         Vec::new()

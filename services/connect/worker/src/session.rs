@@ -145,6 +145,11 @@ impl Producer {
         self.session.client().topic_id(topic)
     }
 
+    /// A topic's number of partitions in the client's latest metadata.
+    pub fn partition_count(&self, topic: &str) -> Option<usize> {
+        self.session.client().partition_count(topic)
+    }
+
     /// The leader epoch of a topic's first partition in the client's latest metadata.
     pub fn leader_epoch(&self, topic: &str) -> Option<LeaderEpoch> {
         self.session.client().leader_epoch(topic, PartitionIndex(0))

@@ -174,14 +174,15 @@ impl Cluster {
         self.offsets_by_time(listing, partitions, EARLIEST).await
     }
 
-    /// The same for partitions of one topic, without a listing of all.
-    pub async fn log_starts_of(
+    /// [`Self::offsets_by_time`] for partitions of one topic, without a listing of all.
+    pub async fn offsets_of(
         &mut self,
         topic: &str,
         partitions: impl Iterator<Item = &TopicPartition>,
+        timestamp: i64,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         let listing = self.fetch_listing(admin::topics::describe([topic])).await?;
-        self.log_starts(&listing, partitions).await
+        self.offsets_by_time(&listing, partitions, timestamp).await
     }
 
     /// The offsets that ListOffsets gives for `timestamp`, in those partitions whose leaders report them.

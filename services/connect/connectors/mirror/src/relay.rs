@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
+use highwater_client_machine::admin::offsets::EARLIEST;
 use highwater_connect_api::repair::{self, Notice, NoticeRecord};
 use highwater_connect_api::{
     AclOperation, Context, Error, ErrorKind, Need, Object, Pending, Permit, Result, SourceOffset, SourceOffsets,
@@ -272,7 +273,7 @@ impl Translator {
         }
 
         // The search cannot tell expired records from compacted ones.
-        let log_starts = self.source.log_starts_of(&record.topic, repaired.keys()).await?;
+        let log_starts = self.source.offsets_of(&record.topic, repaired.keys(), EARLIEST).await?;
         for (source, offsets) in &repaired {
             let Some(log_start) = log_starts.get(source) else { return Ok(Verdict::Wait) };
             is_complete &= *log_start <= offsets.start;

@@ -18,7 +18,7 @@ use crate::settings::{ConfigRules, Settings};
 
 /// The task's view of both clusters.
 pub(crate) struct Replicas {
-    source: Cluster,
+    pub source: Cluster,
     pub target: Cluster,
     pub naming: Naming,
     filter: Filter,

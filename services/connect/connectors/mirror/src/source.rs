@@ -12,6 +12,8 @@
 //! * The offset syncs of a transaction describe exactly the batches in it.
 //! * The worker can commit before the task talks to a controller, which may take long.
 
+mod key_epochs;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +29,7 @@ use highwater_connect_api::{
 use highwater_wire::{ErrorCode, Uuid, records};
 use tokio::time::{Instant, timeout_at};
 
+use self::key_epochs::KeyEpochs;
 use crate::client_keys::Role;
 use crate::cluster::{Side, check};
 use crate::format::{self, StoredPosition};
@@ -60,6 +63,8 @@ pub(crate) struct SourceTask {
     partitions: BTreeMap<TopicPartition, Copied>,
     /// Records that are not in a batch yet.
     fetched: VecDeque<(TopicPartition, std::vec::IntoIter<records::Record>)>,
+    /// By topic.
+    key_epochs: BTreeMap<String, KeyEpochs>,
     /// The `has_more` of the last batch. While it is true, the worker may keep its transaction open.
     has_more: bool,
     warnings: Warnings,
@@ -85,7 +90,11 @@ struct Copied {
     out_of_range: Option<Offset>,
     /// Whether the position has to be stored even if no record follows it.
     is_dirty: bool,
+    /// Whether the last refresh has found it.
+    is_listed: bool,
     is_assigned: bool,
+    /// The fetched records that wait for their key epoch. The partition is paused meanwhile.
+    held: Vec<records::Record>,
     /// Whether the last fetch has stopped before the end.
     is_behind: bool,
     /// What has been handed on since the last commit.
@@ -134,6 +143,7 @@ impl SourceTask {
             syncs_topic,
             partitions: BTreeMap::new(),
             fetched: VecDeque::new(),
+            key_epochs: BTreeMap::new(),
             has_more: false,
             warnings: context.warnings.clone(),
             unreachable_at: None,
@@ -152,6 +162,9 @@ impl SourceTask {
             self.refresh().await?;
         }
 
+        if self.fetched.is_empty() {
+            self.release_held().await?;
+        }
         self.wait_for_records().await?;
         if self.unreachable_at.take_if(|at| at.elapsed() >= UNREACHABLE_LINGER).is_some() {
             self.warnings.clear(WarningKind::StalledInput, UNREACHABLE);
@@ -213,9 +226,9 @@ impl SourceTask {
         }
 
         for (partition, copied) in &mut self.partitions {
-            if copied.is_assigned && !found.contains_key(partition) {
-                copied.is_assigned = false;
-                copied.is_behind = false;
+            copied.is_listed = found.contains_key(partition);
+            if copied.is_assigned && !copied.is_listed {
+                copied.unassign();
                 self.consumer.operate([Operation::Unassign(partition.clone())]);
             }
         }
@@ -234,7 +247,8 @@ impl SourceTask {
             if !copied.is_assigned {
                 copied.is_assigned = true;
                 let assign = Operation::Assign { partition: partition.clone(), from: copied.position };
-                operations.push(assign);
+                operations.extend([assign, Operation::Resume(vec![partition.clone()])]);
+                self.key_epochs.remove(&partition.topic);
                 operations.extend(copied.epoch.map(|epoch| Operation::SetPositionEpoch(partition, epoch)));
             }
         }
@@ -297,7 +311,9 @@ impl SourceTask {
             reached_end: None,
             out_of_range: None,
             is_dirty,
+            is_listed: true,
             is_assigned: false,
+            held: Vec::new(),
             is_behind: false,
             open: None,
             last_sync: None,
@@ -314,7 +330,7 @@ impl SourceTask {
                 if let Some(relay) = &mut self.relay {
                     relay.note_records(&records);
                 }
-                self.fetched.push_back((partition, records.into_iter()));
+                self.queue_or_hold(partition, records);
             }
             Event::ReachedEnd { partition, offset } => self.handle_end(&partition, offset),
             Event::ConsumeFailed { partition, error } => self.handle_failure(&partition, &error)?,
@@ -353,9 +369,7 @@ impl SourceTask {
         };
 
         if let Some(copied) = self.partitions.get_mut(partition) {
-            copied.is_assigned = false;
-            copied.is_behind = false;
-            copied.reached_end = None;
+            copied.unassign();
             if let Some(position) = reset {
                 copied.position = position;
                 copied.is_dirty = true;
@@ -457,7 +471,8 @@ impl SourceTask {
         let assigned = self.partitions.iter().filter(|(_, copied)| copied.is_assigned);
         let unread = assigned.map(|(partition, _)| self.consumer.lag(partition));
         let waiting = self.fetched.iter().map(|(_, records)| Some(records.len() as u64));
-        let records = unread.chain(waiting).try_fold(0, |sum: u64, count| Some(sum.saturating_add(count?)));
+        let held = self.partitions.values().map(|copied| Some(copied.held.len() as u64));
+        let records = unread.chain(waiting).chain(held).try_fold(0, |sum: u64, count| Some(sum.saturating_add(count?)));
 
         let age = |timestamp| u64::try_from(Clock::start().now().wall.0 - timestamp).unwrap_or(0);
         let ms = if records == Some(0) { Some(0) } else { last.and_then(|record| record.timestamp).map(age) };
@@ -512,7 +527,7 @@ impl Copied {
             self.position = Position::Earliest;
             self.epoch = None;
             self.out_of_range = None;
-            self.is_assigned = false;
+            self.unassign();
             // An offset sync must not span both topics.
             self.open = None;
         }
@@ -522,9 +537,18 @@ impl Copied {
         Ok(())
     }
 
+    /// Forgets what the consumer has reported beyond the position, from which the next assignment reads.
+    fn unassign(&mut self) {
+        self.is_assigned = false;
+        self.is_behind = false;
+        self.reached_end = None;
+        self.held.clear();
+    }
+
     /// Moves past the markers and aborted records before the end. Their deletion would otherwise look like a loss.
     fn move_to_end(&mut self) {
-        if let Some(end) = self.reached_end.take()
+        if self.held.is_empty()
+            && let Some(end) = self.reached_end.take()
             && matches!(self.position, Position::Offset(next) if next < end)
         {
             self.position = Position::Offset(end);

@@ -270,4 +270,8 @@ impl Source for Capture {
     fn take_repair_steps(&mut self) -> Vec<repair::Step> {
         self.shared.incremental.take_repair_steps()
     }
+
+    fn note_partition_changes(&mut self, topic: &str, changes: u64) {
+        self.shared.incremental.note_partition_changes(topic, changes);
+    }
 }

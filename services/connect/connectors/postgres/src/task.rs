@@ -453,6 +453,10 @@ impl Source for Capture {
         self.shared.incremental.take_repair_steps()
     }
 
+    fn note_partition_changes(&mut self, topic: &str, changes: u64) {
+        self.shared.incremental.note_partition_changes(topic, changes);
+    }
+
     fn confirm<'a>(&'a mut self, committed: &'a Committed) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             if self.stream.is_some()

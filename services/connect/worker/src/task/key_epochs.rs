@@ -65,7 +65,9 @@ impl<'a> KeyEpochs<'a> {
         }
 
         let reached = self.reached.get(&partition.topic).copied().unwrap_or(0);
-        let Some(first) = records.iter().position(|record| epoch_of(record) > reached) else { return false };
+        let Some(first) = records.iter().position(|record| repair::key_epoch(&record.headers) > reached) else {
+            return false;
+        };
         self.held.insert(partition.clone(), Held { records: records.split_off(first), end: None });
         true
     }
@@ -125,7 +127,7 @@ impl<'a> KeyEpochs<'a> {
 
         let mut cursor = Cursor::new(next.into_values().collect());
         while let Some((partition, records)) = cursor.next(self.run, &wait.ends).await? {
-            if records.first().is_some_and(|record| epoch_of(record) < epoch) {
+            if records.first().is_some_and(|record| repair::key_epoch(&record.headers) < epoch) {
                 return Ok(false);
             }
             wait.ends.remove(&partition);
@@ -153,12 +155,6 @@ impl Held {
     }
 
     fn epoch(&self) -> i64 {
-        epoch_of(&self.records[0])
+        repair::key_epoch(&self.records[0].headers)
     }
-}
-
-/// 0 for a record without one.
-fn epoch_of(record: &records::Record) -> i64 {
-    let header = record.headers.iter().find(|(key, _)| key == repair::KEY_EPOCH_HEADER);
-    header.and_then(|(_, value)| str::from_utf8(value.as_ref()?).ok()?.parse().ok()).unwrap_or(0)
 }

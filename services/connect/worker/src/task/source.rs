@@ -5,6 +5,7 @@
 
 mod announcements;
 mod claims;
+mod partitions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -88,6 +89,8 @@ struct Transaction {
     since: Option<Instant>,
     records: u64,
     topics: BTreeSet<Arc<str>>,
+    /// For each captured topic before the transforms, that of its last record after them.
+    routes: BTreeMap<Arc<str>, Arc<str>>,
     offsets: BTreeMap<SourcePartition, Option<Object>>,
     ends: BTreeMap<TopicPartition, i64>,
     /// Whether the last batch has ended inside a transaction of the source's own system.
@@ -167,6 +170,7 @@ impl Boundary {
 
 impl Writer<'_> {
     async fn copy(&mut self, source: &mut dyn Source) -> Result<()> {
+        self.report_partition_changes(source);
         while let Some(batch) = self.run.unless_stopped(source.poll()).await {
             // Every restart fails again, perhaps for a reason that only the earlier batches' offsets hold.
             if batch.as_ref().is_err_and(|error| error.kind == ErrorKind::Config) && self.is_at_boundary() {
@@ -256,12 +260,15 @@ impl Writer<'_> {
     async fn write_records(&mut self, records: impl Iterator<Item = Record>) -> Result<()> {
         let mut portion = Vec::new();
         let mut bytes = 0;
-        let mut topic = None;
+        let mut route = None;
         for record in records {
+            let original = Arc::clone(&record.topic);
             let Some(record) = self.convert(record).await? else { continue };
-            if topic.as_ref() != Some(&record.topic) {
-                self.prepare_topic(topic.insert(Arc::clone(&record.topic))).await?;
+            if route.as_ref().is_none_or(|(from, to)| *from != original || *to != record.topic) {
+                self.prepare_topic(&record.topic).await?;
                 self.claims.note(&record);
+                self.note_route(&original, &record);
+                route = Some((original, Arc::clone(&record.topic)));
             }
 
             let size = size_of_record(&record);
@@ -462,6 +469,7 @@ impl Writer<'_> {
             self.transact(TransactionStep::Commit(None)).await?;
         }
 
+        let has_other_partitions = self.store_partition_counts();
         let summary = self.open.summary();
         let annotations = source.annotate(&summary);
         for annotation in &annotations {
@@ -482,6 +490,10 @@ impl Writer<'_> {
         self.transact(TransactionStep::Commit(None)).await?;
         self.run.note(|progress| progress.records += committed.records);
         self.run.note_progress();
+
+        if has_other_partitions {
+            self.report_partition_changes(source);
+        }
         Ok(summary)
     }
 

@@ -1,7 +1,8 @@
-//! Notices that the records of a table have got another key, whatever has caused that.
+//! Notices that the records of a table have got another key, whatever has caused that, or other partitions.
 //!
-//! The key's schema decides its bytes, and so a row's partition: even a new default moves rows. From each change on, the
-//! topic's records have a new [key epoch](highwater_connect_api::repair::KEY_EPOCH_HEADER), and the table is repaired.
+//! The key's schema decides its bytes, and with their number a row's partition: even a new default moves rows. From each
+//! change on, the topic's records have a new [key epoch](highwater_connect_api::repair::KEY_EPOCH_HEADER), and the
+//! table is repaired. New partitions are noticed after their first records, which the repair then supersedes.
 //!
 //! Invariant: a topic's epoch is committed with its first record, and never falls.
 
@@ -21,12 +22,18 @@ use crate::now_ns;
 const PARTITION_FIELD: &str = "topic_key";
 
 /// The key of each captured topic.
-pub(super) struct KeyEpochs(BTreeMap<Arc<str>, TopicKey>);
+pub(super) struct KeyEpochs {
+    topics: BTreeMap<Arc<str>, TopicKey>,
+    /// The worker's reports that are not followed yet.
+    partition_changes: BTreeMap<Arc<str>, u64>,
+}
 
 #[derive(Default)]
 struct TopicKey {
     /// Of the schema; empty before the first record with a key.
     digest: String,
+    /// The worker's last report that has begun an epoch.
+    partition_changes: u64,
     /// The time of the last change in milliseconds, so that the epochs of tables in one topic can be compared. 0 if
     /// there was none.
     epoch: i64,
@@ -40,7 +47,7 @@ impl<W> Incremental<W> {
     /// Gives the records of a batch their key epochs, and queues a repair of each table with a new key. Returns the
     /// offsets that must be committed with the batch. Call it before [`Self::take_offset`].
     pub fn follow_keys(&mut self, records: &mut [Record]) -> Vec<SourceOffset> {
-        let mut offsets = Vec::new();
+        let mut offsets = self.follow_partitions();
         let mut rekeyed = Vec::new();
         let mut begins = self.steps.iter().filter(|step| step.end.is_none()).peekable();
         for (position, record) in records.iter_mut().enumerate() {
@@ -49,12 +56,12 @@ impl<W> Incremental<W> {
             }
             let Some(table) = self.shared_topics.only_table(&record.topic) else { continue };
 
-            let key = self.key_epochs.0.entry(Arc::clone(&record.topic)).or_default();
+            let key = self.key_epochs.topics.entry(Arc::clone(&record.topic)).or_default();
             let epoch_before = key.epoch;
             if let Some(schema) = record.key.schema.as_ref().filter(|_| !record.key.is_null()) {
                 let is_covered = std::mem::take(&mut key.follows_begin);
                 if key.adopt(schema) {
-                    offsets.push(SourceOffset { partition: partition_of(&record.topic), offset: Some(key.offset()) });
+                    offsets.push(key.offset(&record.topic));
                 }
                 if key.epoch != epoch_before && !is_covered {
                     rekeyed.push(table.to_owned());
@@ -71,6 +78,33 @@ impl<W> Incremental<W> {
         }
         offsets
     }
+
+    /// See [`Source::note_partition_changes`](highwater_connect_api::Source::note_partition_changes).
+    pub fn note_partition_changes(&mut self, topic: &str, changes: u64) {
+        self.key_epochs.partition_changes.insert(topic.into(), changes);
+    }
+
+    /// Begins a key epoch and queues a repair for each table whose topic has other partitions. Returns their offsets.
+    fn follow_partitions(&mut self) -> Vec<SourceOffset> {
+        let mut offsets = Vec::new();
+        for (topic, changes) in std::mem::take(&mut self.key_epochs.partition_changes) {
+            let Some(table) = self.shared_topics.only_table(&topic).map(str::to_owned) else {
+                // The task may not have listed its tables yet.
+                self.key_epochs.partition_changes.insert(topic, changes);
+                continue;
+            };
+
+            let is_copied = self.is_announced(&table);
+            let key = self.key_epochs.topics.entry(Arc::clone(&topic)).or_default();
+            if is_copied && key.partition_changes != changes {
+                key.partition_changes = changes;
+                key.begin_epoch();
+                offsets.push(key.offset(&topic));
+                self.note_missing_rows(&table, &format!("The topic of {table} has another number of partitions."));
+            }
+        }
+        offsets
+    }
 }
 
 impl KeyEpochs {
@@ -78,13 +112,15 @@ impl KeyEpochs {
         let stored = offsets.iter().filter_map(|(partition, offset)| {
             let topic = Arc::from(partition.fields().get(PARTITION_FIELD)?.as_str()?);
             let digest = offset.get("schema")?.as_str()?.to_owned();
-            Some((topic, TopicKey { digest, epoch: offset.get("epoch")?.as_i64()?, ..TopicKey::default() }))
+            let epoch = offset.get("epoch")?.as_i64()?;
+            let partition_changes = offset.get("partition_changes").and_then(|count| count.as_u64()).unwrap_or(0);
+            Some((topic, TopicKey { digest, partition_changes, epoch, ..TopicKey::default() }))
         });
-        Self(stored.collect())
+        Self { topics: stored.collect(), partition_changes: BTreeMap::new() }
     }
 
     fn note_begin(&mut self, begin: &Step) {
-        self.0.entry(Arc::clone(&begin.topic)).or_default().follows_begin = true;
+        self.topics.entry(Arc::clone(&begin.topic)).or_default().follows_begin = true;
     }
 }
 
@@ -98,9 +134,13 @@ impl TopicKey {
 
         let before = std::mem::replace(&mut self.digest, digest_of(schema));
         if !before.is_empty() && before != self.digest {
-            self.epoch = (now_ns() / 1_000_000).max(self.epoch.saturating_add(1));
+            self.begin_epoch();
         }
         before != self.digest
+    }
+
+    fn begin_epoch(&mut self) {
+        self.epoch = (now_ns() / 1_000_000).max(self.epoch.saturating_add(1));
     }
 
     fn header(&self) -> Option<Header> {
@@ -108,18 +148,19 @@ impl TopicKey {
         Some(Header { key: KEY_EPOCH_HEADER.to_owned(), data })
     }
 
-    fn offset(&self) -> Object {
-        Object::from_iter([("schema".to_owned(), self.digest.clone().into()), ("epoch".to_owned(), self.epoch.into())])
+    fn offset(&self, topic: &str) -> SourceOffset {
+        let offset = Object::from_iter([
+            ("schema".to_owned(), self.digest.clone().into()),
+            ("partition_changes".to_owned(), self.partition_changes.into()),
+            ("epoch".to_owned(), self.epoch.into()),
+        ]);
+        SourceOffset { partition: SourcePartition::new([(PARTITION_FIELD, topic)]), offset: Some(offset) }
     }
 }
 
 /// Whether a source partition is that of a topic's key.
 pub(super) fn owns(partition: &SourcePartition) -> bool {
     partition.fields().contains_key(PARTITION_FIELD)
-}
-
-fn partition_of(topic: &str) -> SourcePartition {
-    SourcePartition::new([(PARTITION_FIELD, topic)])
 }
 
 /// Covers all that a converter may write about the key's fields. It is stored, so a test pins it.
@@ -154,6 +195,26 @@ mod tests {
     fn the_digest_of_a_schema_stays_the_same() {
         let ty = Type { default: Some(Value::Int32(0)), ..Kind::Int32.into() };
         assert_eq!(digest_of(&key(ty)), "8b9d20c39a5553bb");
+
+        // The digest covers the names that `Debug` prints.
+        let printed = format!(
+            "{:?}",
+            [
+                (Kind::Boolean, Value::Boolean(true)),
+                (Kind::Int8, Value::Int8(1)),
+                (Kind::Int16, Value::Int16(1)),
+                (Kind::Int64, Value::Int64(1)),
+                (Kind::Float32, Value::Float32(1.0)),
+                (Kind::Float64, Value::Float64(1.0)),
+                (Kind::String, Value::String("a".to_owned())),
+            ]
+        );
+        let expected = "[(Boolean, Boolean(true)), (Int8, Int8(1)), (Int16, Int16(1)), (Int64, Int64(1)), \
+                        (Float32, Float32(1.0)), (Float64, Float64(1.0)), (String, String(\"a\"))]";
+        assert_eq!(printed, expected);
+        let others =
+            [Kind::Bytes, Kind::Decimal { precision: None, scale: 2 }, Kind::Date, Kind::Time, Kind::Timestamp];
+        assert_eq!(format!("{others:?}"), "[Bytes, Decimal { precision: None, scale: 2 }, Date, Time, Timestamp]");
     }
 
     #[test]
