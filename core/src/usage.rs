@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_wire::describe_activity::REQUEST_WEIGHT;
+
 use crate::ids::TopicId;
 use crate::time::Instant;
 
@@ -23,8 +25,6 @@ pub const UNKNOWN_USER: &str = "(unknown)";
 const NAME_BYTES_MAX: usize = 200;
 /// The most topics for which a row has the client's writes.
 const WRITTEN_TOPICS_MAX: usize = 256;
-/// A request costs a broker about as much as this many bytes.
-const REQUEST_WEIGHT: u64 = 4096;
 
 /// The usage of all clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -163,7 +163,7 @@ impl Usage {
 
     /// The load on the broker, for comparing clients.
     pub fn weight(&self) -> u64 {
-        self.bytes_in + self.bytes_out + REQUEST_WEIGHT * self.requests
+        self.bytes_in + self.bytes_out + u64::from(REQUEST_WEIGHT) * self.requests
     }
 
     /// The number of responses with an error.

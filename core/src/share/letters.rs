@@ -258,13 +258,9 @@ fn destination<'a>(host: &Host<'a>, source: QueueId, group: &str, name: &str) ->
 
     let reason = match host.image.topic(name) {
         _ if !features::has_dead_letters(host.image) => "dead letters need share.version 2",
-        None if settings.creates_dead_letter_topics => return Ok(None),
-        None => "it does not exist; create it with errors.deadletterqueue.group.enable=true",
-        Some(topic) if !topic.config.takes_dead_letters => "it needs errors.deadletterqueue.group.enable=true",
+        _ if let Some(obstacle) = host.image.obstacle_to_letters(name) => obstacle,
         Some(topic) if topic.id == source.0.topic => "the records come from that topic, so their letters would loop",
-        Some(topic) if topic.config.cleanup_policy.compact => "it is compacted, which would remove letters",
-        Some(topic) if topic.config.schema_validation.is_some() => "it validates schemas, which would reject letters",
-        Some(topic) => return Ok(Some(topic)),
+        topic => return Ok(topic),
     };
     Err(reason.to_owned())
 }

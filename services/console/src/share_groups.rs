@@ -5,7 +5,7 @@ use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::admin::share_groups::{self, Backlog};
 use highwater_client_machine::admin::{self, error_of};
-use highwater_metadata::{Image, OFFSETS_TOPIC, features};
+use highwater_metadata::{OFFSETS_TOPIC, features};
 use highwater_rest::Failure;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsResponseGroup;
@@ -84,7 +84,7 @@ pub(crate) async fn dead_letter_topic(call: &Call, id: &str) -> Result<Option<De
     let topics = [only(topics::metadata(call, admin::topics::describe([&name])).await?)?];
     let error = error_of(topics[0].error_code);
     let may_describe = error != Some(ErrorCode::TopicAuthorizationFailed);
-    let obstacle = obstacle_to_letters(&call.host().image(), &name).filter(|_| may_describe);
+    let obstacle = call.host().image().obstacle_to_letters(&name).filter(|_| may_describe);
 
     let starts = offsets::list(call, &topics, EARLIEST, Isolation::ReadUncommitted).await?;
     let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
@@ -94,18 +94,6 @@ pub(crate) async fn dead_letter_topic(call: &Call, id: &str) -> Result<Option<De
     });
     let letters = sizes.sum::<Option<i64>>().filter(|_| error.is_none());
     Ok(Some(DeadLetterTopic { name, obstacle, letters }))
-}
-
-/// Why a topic takes no dead letters of any group. The brokers report that only once a letter waits.
-fn obstacle_to_letters(image: &Image, name: &str) -> Option<&'static str> {
-    match image.topic(name) {
-        None if image.share_settings().creates_dead_letter_topics => None,
-        None => Some("it does not exist. Create it with errors.deadletterqueue.group.enable=true"),
-        Some(topic) if !topic.config.takes_dead_letters => Some("it needs errors.deadletterqueue.group.enable=true"),
-        Some(topic) if topic.config.cleanup_policy.compact => Some("it is compacted"),
-        Some(topic) if topic.config.schema_validation.is_some() => Some("it validates schemas"),
-        Some(_) => None,
-    }
 }
 
 /// The start offsets, with the metadata of the group's topics that the caller may describe.

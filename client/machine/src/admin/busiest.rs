@@ -4,11 +4,8 @@
 use std::collections::BTreeMap;
 
 use highwater_wire::describe_activity::{
-    ActivitySample, ClientActivity, PartitionActivity, TopicActivity, WriterActivity,
+    ActivitySample, ClientActivity, PartitionActivity, REQUEST_WEIGHT, TopicActivity, WriterActivity,
 };
-
-/// A request costs a broker about as much as this many bytes.
-const REQUEST_WEIGHT: f64 = 4096.0;
 
 /// The sums over the brokers' newest samples. Each list has the busiest first.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -41,7 +38,9 @@ impl Busiest {
         let writers = merged(writers, |writer| (&writer.client_id, &writer.topic), add_writer);
 
         Self {
-            clients: ranked(clients, |row| row.bytes_in_rate + row.bytes_out_rate + REQUEST_WEIGHT * row.request_rate),
+            clients: ranked(clients, |row| {
+                row.bytes_in_rate + row.bytes_out_rate + f64::from(REQUEST_WEIGHT) * row.request_rate
+            }),
             topics: ranked(topics, |row| row.bytes_in_rate + row.bytes_out_rate),
             partitions: ranked(partitions, |row| row.bytes_in_rate + row.bytes_out_rate),
             writers: ranked(writers, |row| row.records_rate),

@@ -53,6 +53,20 @@ impl Image {
         &self.settings.share
     }
 
+    /// Why a topic takes no dead letters of any group.
+    pub fn obstacle_to_letters(&self, name: &str) -> Option<&'static str> {
+        match self.topic(name).map(|topic| &topic.config) {
+            None if self.share_settings().creates_dead_letter_topics => None,
+            None => Some("it does not exist; create it with errors.deadletterqueue.group.enable=true"),
+            Some(config) if !config.takes_dead_letters => Some("it needs errors.deadletterqueue.group.enable=true"),
+            Some(config) if config.cleanup_policy.compact => Some("it is compacted, which would remove letters"),
+            Some(config) if config.schema_validation.is_some() => {
+                Some("it validates schemas, which would reject letters")
+            }
+            Some(_) => None,
+        }
+    }
+
     /// How long a topic keeps the records that a share group has not processed. `None` unless its retention waits for
     /// share groups: one that a user has set does not, since it may be a legal duty.
     pub fn retention_for_jobs(&self, topic: &str) -> Option<AgeLimit> {

@@ -6,6 +6,9 @@
 use crate::list_groups::Coverage;
 use crate::{Message, Part};
 
+/// In ranking clients, a request costs a broker about as much as this many bytes.
+pub const REQUEST_WEIGHT: u32 = 4096;
+
 /// The request. The newest sample is always returned in full, unless a topic or a group is named.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
