@@ -111,24 +111,24 @@ def no_record_overtakes_one_under_an_earlier_key(it: Setting) -> None:
 
 def no_record_overtakes_one_from_before_partitions_were_added(it: Setting) -> None:
     """A key's newer records were in the new partitions, which a sink that lagged read first."""
-    topic = "grown.public.grown"
+    topic = "widespread.public.widespread"
     with Postgres() as source:
-        source.sql("CREATE TABLE grown (id int PRIMARY KEY, v text);"
-                   "INSERT INTO grown SELECT n, repeat('old', 300) FROM generate_series(1, 3000) n")
-        it.worker.put("grown-in", source.capture("grown"))
+        source.sql("CREATE TABLE widespread (id int PRIMARY KEY, v text);"
+                   "INSERT INTO widespread SELECT n, repeat('old', 300) FROM generate_series(1, 3000) n")
+        it.worker.put("widespread-in", source.capture("widespread"))
         wait_for("the rows", lambda: len(consume(it.broker.bootstrap, topic)) == 3000, interval=1)
-        stop(it, "grown-in")
+        stop(it, "widespread-in")
         admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
         admin.create_partitions([NewPartitions(topic, 4)])[topic].result()
-        source.sql("UPDATE grown SET v = 'new'; DELETE FROM grown WHERE id > 2900")
-        command(it, "resume", "grown-in")
+        source.sql("UPDATE widespread SET v = 'new'; DELETE FROM widespread WHERE id > 2900")
+        command(it, "resume", "widespread-in")
         wait_for("the changes", lambda: len(consume(it.broker.bootstrap, topic)) >= 6200, interval=1)
 
-        it.sink("grown", UPSERT | {"topics": topic, "table.name.format": "grown", "tasks.max": 2})
+        it.sink("widespread", UPSERT | {"topics": topic, "table.name.format": "widespread", "tasks.max": 2})
         wait_for("the repair", lambda: topic.encode() in
                  {message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")}, interval=1)
-        it.expect("SELECT max(v), count(*) FROM grown", [("new", 2900)])
-        it.worker.call("DELETE", "/connectors/grown-in")
+        it.expect("SELECT max(v), count(*) FROM widespread", [("new", 2900)])
+        it.worker.call("DELETE", "/connectors/widespread-in")
 
 
 def a_large_value_waits_for_its_old_key(it: Setting) -> None:

@@ -68,10 +68,11 @@ def a_stale_row_does_not_block_the_repair_that_deletes_it(it: Setting) -> None:
         return f"INSERT INTO {table} SELECT n + {first}, n FROM generate_series(1, 20) n"
 
     steps = {
-        "twice": f"TRUNCATE twice; {load('twice', 100)}; TRUNCATE twice; {load('twice', 200)}",
-        "altered": f"TRUNCATE altered; {load('altered', 100)}; ALTER TABLE altered ADD w float DEFAULT random()",
-        "swapped": "CREATE TABLE next (LIKE swapped INCLUDING ALL); INSERT INTO next "
-                   "SELECT id + 100 * (id % 2), badge FROM swapped; DROP TABLE swapped; ALTER TABLE next RENAME TO swapped",
+        "twice": ["TRUNCATE twice", load("twice", 100), "TRUNCATE twice", load("twice", 200)],
+        "altered": ["TRUNCATE altered", load("altered", 100), "ALTER TABLE altered ADD w float DEFAULT random()"],
+        "swapped": ["""CREATE TABLE next (LIKE swapped INCLUDING ALL);
+                       INSERT INTO next SELECT id + 100 * (id % 2), badge FROM swapped;
+                       DROP TABLE swapped; ALTER TABLE next RENAME TO swapped"""],
     }
     query = "SELECT id, badge FROM {} ORDER BY id"
     with Postgres() as source:
@@ -89,14 +90,15 @@ def a_stale_row_does_not_block_the_repair_that_deletes_it(it: Setting) -> None:
         for table, statements in steps.items():
             expect_copies(it, source, query, table, [table])
             stop(it, table)
-            for statement in statements.split("; ") if table != "swapped" else [statements]:
+            for statement in statements:
                 source.sql(statement)
         it.sql("UPDATE swapped SET note = 1")
 
         def is_repaired(table: str) -> bool:
-            keys = [message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")]
-            return f"gym.public.{table}".encode() in keys and len(consume(it.broker.bootstrap, f"gym.public.{table}")) >= (
-                40 if table == "swapped" else 60)
+            topic = f"gym.public.{table}"
+            has_rows = len(consume(it.broker.bootstrap, topic)) >= (40 if table == "swapped" else 60)
+            return has_rows and topic.encode() in [
+                notice.key() for notice in consume(it.broker.bootstrap, "__connect-repairs")]
 
         for table in steps:
             wait_for(f"the repair of {table}", lambda table=table: is_repaired(table), interval=1)
