@@ -32,7 +32,9 @@ clientProtocol: PLAINTEXT
 
 security:
   # SASL_SSL, ACLs, TLS between nodes, and a user each for the administrator, Connect, SQL and Prometheus.
-  enabled: false
+  # `auto` secures a new release, unless it sets clientProtocol or an allowInsecure, and leaves an existing one as it is.
+  # Argo CD and `helm template` need true or false.
+  enabled: auto
   # The name of a Secret with their passwords, in the entries admin, connect, sql and metrics. Empty to generate them.
   passwordsSecret: ""
   # The names of Secrets with the entries tls-combined.pem and ca.crt. All empty to generate them.

@@ -1,4 +1,4 @@
-"""A new release with security and every option, whose namespace's other pods are not among its clients."""
+"""A new release, secured by default, with every option, whose namespace's other pods are not among its clients."""
 
 from clients import Client, check_every_broker, check_pipeline, open_ports
 from cluster import CORE, Release
@@ -28,7 +28,6 @@ def namespace(name):
 
 def values(cluster):
     return {
-        "security": {"enabled": True},
         "configSecret": "keys",
         "racks": {"enabled": True},
         "connect": {"enabled": True, "replicas": 1, "topicPrefixes": ["shop-"]},
@@ -64,7 +63,7 @@ def check(cluster, helm):
     for *request, expected in PERMISSIONS:
         assert is_allowed(cluster, *request) == expected, request
 
-    release.assert_refused({}, "pass its values again", reuse="--reset-values")
+    release.assert_refused({"security": {"enabled": False}}, "pass its values again", reuse="--reset-values")
     check_growth(cluster, release, login)
 
     # The volumes, the passwords and the CA outlive the release.

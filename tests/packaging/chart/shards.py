@@ -27,7 +27,7 @@ def data_shards(container):
 def check(cluster, helm):
     release = Release(cluster, helm, "logs")
     for values, expected in CASES:
-        release.upgrade(values | {"replicas": 1}, reuse="--reset-values")
+        release.upgrade(values | {"replicas": 1, "security": {"enabled": False}}, reuse="--reset-values")
         found = data_shards(cluster.container("logs-0"))
         assert found == expected, (values, found)
     release.uninstall()

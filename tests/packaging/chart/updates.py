@@ -218,7 +218,7 @@ def pods_end_with_their_release_although_one_is_down(scenario):
 
 
 def install(scenario):
-    scenario.upgrade({"sql": {"enabled": True, "replicas": 2}})
+    scenario.upgrade({"sql": {"enabled": True, "replicas": 2}, "security": {"enabled": False}})
     scenario.brokers.start(3)
 
 

@@ -33,7 +33,9 @@ class Writer:
 
 def check(cluster, helm):
     release = Release(cluster, helm, "old")
-    release.upgrade({"config": CONFIG})
+    release.upgrade({"config": CONFIG, "security": {"enabled": False}})
+    # The default does not lock out the clients of an existing release.
+    release.upgrade({"config": CONFIG}, reuse="--reset-values")
     client = Client(cluster.inside, "old.shop.svc:9092")
     writer = Writer(client)
     check_config(client)

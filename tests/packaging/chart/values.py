@@ -16,6 +16,7 @@ REFUSED = [
     ("tieredStorage.secret=keys", "set tieredStorage.url"),
     (BUCKET, "one source of credentials"),
     ("security.enable=true", "enable"),
+    ("security.enabled=auto", "set security.enabled to true or false"),
     ("nodeTls.mode=on", "mode"),
     ("connect.topicPrefixes[0]=a b", "topicPrefixes"),
     ("config.log.retention.ms=1", "log"),
@@ -49,7 +50,8 @@ EVERYTHING = (f"{INGRESS},ingress.allowInsecure=true,connect.enabled=true,sql.en
 
 
 def render(helm, flags="", values=None):
-    command = [helm, "template", "logs", CHART, "--kube-version=1.28.0", f"--set={flags}", "--values=-"]
+    command = [helm, "template", "logs", CHART, "--kube-version=1.28.0", "--values=-",
+               "--set=security.enabled=false", f"--set={flags}"]
     return subprocess.run(command, input=json.dumps(values or {}), capture_output=True, text=True, check=False)
 
 
