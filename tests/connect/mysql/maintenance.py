@@ -83,28 +83,29 @@ def a_renamed_column_is_repaired(it: Capture) -> None:
     it.wait("the new column's null", lambda: it.repairs("items")[-1]["after"]["amount"] is None)
 
 
-def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
+def an_unrecognized_copy_stops_the_task(it: Capture) -> None:
     it.fill("items", [1])
     it.start({"column.exclude.list": ".*items.n"})
     it.catch_up()
     it.sql("ALTER TABLE items RENAME COLUMN n TO plain", "CREATE TABLE export SELECT plain FROM items")
-    it.expect_lasting("export.plain is published")
+    it.expect_status("FAILED", "export.plain may be a copy of the excluded")
+    assert not it.events("export")
 
+    it.put({"column.exclude.list": ".*items.n", "column.publish.list": ".*export.plain"})
+    it.wait("the copy's row", lambda: it.events("export"))
     with it.stopped():
-        it.worker.call("DELETE", f"{it.path}/warnings")
-        it.sql("INSERT INTO export VALUES (1)", "CREATE TABLE later SELECT plain FROM items")
-    it.expect_status("later.plain is published")
-    assert "export.plain" not in it.status()
+        assert f"a reset would publish {it.name}.items.plain" in it.worker.request("DELETE", f"{it.path}/offsets").text
 
 
-def a_copy_that_renames_an_excluded_column_has_a_warning(it: Capture) -> None:
+def a_copy_that_renames_an_excluded_column_stops_the_task(it: Capture) -> None:
     it.fill("items", [1])
     it.start({"column.exclude.list": ".*items.n", "table.include.list": f"{it.name}.(items|marks)"})
     it.expect("r1")
     it.sql("CREATE TABLE _items_new (id int PRIMARY KEY, code int) SELECT id, n AS code FROM items",
            "RENAME TABLE items TO _items_old, _items_new TO items", "DROP TABLE _items_old",
            "UPDATE items SET code = 7")
-    it.expect_lasting("items.code is published")
+    it.expect_status("FAILED", "items.code may be a copy of the excluded")
+    assert not any("code" in (event["after"] or {}) for event in it.events())
 
 
 def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
@@ -228,5 +229,5 @@ CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and
           unlogged_ddl_is_noticed, an_early_year_is_kept_and_a_zero_date_is_an_error,
           a_default_is_read_in_the_zone_of_its_session, unknown_ddl_is_repaired_without_a_further_write,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
-          the_snapshot_after_a_reset_is_a_repair, a_lost_binlog_is_repaired, an_unrecognized_copy_has_one_warning,
-          a_copy_that_renames_an_excluded_column_has_a_warning, a_renamed_column_is_repaired]
+          the_snapshot_after_a_reset_is_a_repair, a_lost_binlog_is_repaired, an_unrecognized_copy_stops_the_task,
+          a_copy_that_renames_an_excluded_column_stops_the_task, a_renamed_column_is_repaired]

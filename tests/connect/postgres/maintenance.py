@@ -64,7 +64,7 @@ def a_restore_of_the_whole_database_is_repaired(it: Capture) -> None:
 
 def a_copy_keeps_the_exclusions_of_its_original(it: Capture) -> None:
     it.sql(f"{USERS}; CREATE TABLE log (id int PRIMARY KEY); INSERT INTO log VALUES (1)")
-    it.start(KEYS | {"include.unknown.datatypes": True})
+    it.start(KEYS | {"include.unknown.datatypes": True, "column.publish.list": "public.boards.pin"})
     it.expect("log", [("r", 1)])
     it.stop()
 
@@ -90,7 +90,7 @@ def a_copy_keeps_them_without_the_trigger(it: Capture) -> None:
     a_copy_keeps_the_exclusions_of_its_original(it)
 
 
-def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
+def an_unrecognized_copy_stops_the_task(it: Capture) -> None:
     it.sql(f"{USERS}; {PUBLICATION}; CREATE TABLE early AS TABLE users")
     it.start({"column.exclude.list": ".*users.pin"})
     it.expect("early", [("r", 1)])
@@ -100,11 +100,31 @@ def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
     it.worker.call("DELETE", "/connectors/db/warnings")
     it.sql("INSERT INTO early VALUES (2); CREATE TABLE brief AS SELECT pin FROM users; DROP TABLE brief")
     it.resume()
-    it.expect_warnings("other", {"published public.brief.pin"})
+    it.expect_failure("public.brief.pin may be a copy of the excluded")
+    assert not consume(it.bootstrap, "db.public.brief")
+
+    keys = {"column.exclude.list": ".*users.pin", "column.publish.list": "public.brief.pin"}
+    it.start(keys)
+    it.sql("CREATE TABLE early_2 AS SELECT 1 id, 'shown' pin")
+    wait_for_messages(it.bootstrap, "db.public.early_2", 1)
+    it.expect_warnings("other", set())
 
     it.sql("CREATE TABLE people (LIKE users); ALTER TABLE people DROP pin, ADD code text; "
            "INSERT INTO people SELECT * FROM users")
-    it.expect_warnings("other", {"published public.brief.pin", "published public.people.code"})
+    it.expect_failure("public.people.code may be a copy of the excluded")
+    it.start(keys | {"column.exclude.list": ".*users.pin,public.people.code"})
+    expect_hidden(it, "public.people")
+
+
+def a_reset_does_not_publish_the_column_of_a_copy(it: Capture) -> None:
+    it.sql(USERS)
+    it.start(KEYS)
+    it.expect("users", [("r", 1)])
+    it.sql("CREATE TABLE backup AS TABLE users")
+    expect_hidden(it, "public.backup")
+
+    it.stop()
+    assert "a reset would publish public.backup.pin" in it.worker.request("DELETE", "/connectors/db/offsets").text
 
 
 def a_filter_that_backtracks_too_much_publishes_nothing(it: Capture) -> None:
@@ -208,5 +228,6 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
           a_schema_that_returns_to_the_publication_is_repaired, a_restore_of_the_whole_database_is_repaired,
           a_prepared_slot_allows_excluding_a_future_column,
-          the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_has_one_warning,
+          the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_stops_the_task,
+          a_reset_does_not_publish_the_column_of_a_copy,
           a_filter_that_backtracks_too_much_publishes_nothing]

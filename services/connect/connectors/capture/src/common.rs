@@ -17,6 +17,8 @@ pub struct Common {
     pub prefix: String,
     /// The columns that values have, as `NAMESPACE.TABLE.COLUMN`.
     pub columns: Filter,
+    /// The columns that are known to be no copies of excluded ones.
+    pub published_columns: Vec<Pattern>,
     /// The tables of the initial snapshot.
     pub snapshot_tables: Filter,
     /// Whether a tombstone follows a delete.
@@ -48,6 +50,7 @@ impl Common {
             config: config.clone(),
             prefix: prefix.to_owned(),
             columns: Filter::new(config, "column")?,
+            published_columns: crate::filter::patterns("column.publish.list", config.list("column.publish.list"))?,
             snapshot_tables: Filter::including(config, "snapshot.include.collection.list")?,
             has_tombstones: config.boolean("tombstones.on.delete"),
             has_transactions: config.boolean("provide.transaction.metadata"),
@@ -80,6 +83,7 @@ impl Common {
         for filter in [&self.namespaces, &self.tables, &self.columns, &self.snapshot_tables] {
             filter.check()?;
         }
+        self.published_columns.iter().try_for_each(Pattern::check)?;
         for (table, columns) in &self.keys {
             table.check()?;
             columns.iter().try_for_each(Pattern::check)?;

@@ -21,6 +21,11 @@ pub const COMMON: &[Key] = &[
         .aliases(&["column.whitelist"]),
     Key::new("column.exclude.list", KeyType::List, "Patterns for the columns to leave out of values.")
         .aliases(&["column.blacklist"]),
+    Key::new(
+        "column.publish.list",
+        KeyType::List,
+        "Patterns for the columns that only look like copies of excluded ones.",
+    ),
     Key::new("message.key.columns", KeyType::String, "Keys other than the primary, as `TABLE:COLUMN,COLUMN;...`."),
     Key::new("snapshot.include.collection.list", KeyType::List, "Patterns for the tables of the snapshot."),
     Key::new(

@@ -1,28 +1,48 @@
-//! Warns of a *namesake*: a published column with the name of one that is excluded in another table. A column that
-//! has taken the place of an excluded one, in a table that is otherwise alike, counts as one too.
+//! Stops at a *namesake*: a new column with the name of one that is excluded in another table. A column that has taken
+//! the place of an excluded one, in a table that is otherwise alike, counts as one too.
 //!
-//! No log says where a table's rows come from, so it may be in a copy that the connector has not recognized. It is not
-//! left out, since unrelated tables share names too. Each reported column has an offset, so an acknowledgement holds.
+//! No log says where a table's rows come from, so it may be in a copy that the connector has not recognized. Unrelated
+//! tables share names too, so the operator decides.
+//!
+//! * The namesakes that exist at the first start are *accepted*, and so are those in later tables of their kind.
+//! * A column that is left out only for its origin is *withheld*. A reset of the offsets would forget that origin.
+//! * Each of both has an offset.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_connect_api::{Object, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings};
+use highwater_connect_api::{
+    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
+};
 
 use crate::{Common, is_plain};
 
-const PREFIX_FIELD: &str = "published_by";
-const COLUMN_FIELD: &str = "published_column";
+/// The fields of a source partition: that with the connector's prefix, and that with the column.
+type Fields = [&'static str; 2];
 
-/// The namesakes that a connector has reported.
+const ACCEPTED: Fields = ["published_by", "published_column"];
+const WITHHELD: Fields = ["withheld_by", "withheld_column"];
+/// The field of the partition whose offset says that the existing namesakes are accepted.
+const SURVEYED: &str = "surveyed_by";
+
+/// The namesakes that a connector knows.
 pub struct Namesakes {
     prefix: String,
     warnings: Warnings,
     /// The plain entries of the exclude list, whose tables need not be captured.
     listed: ExcludedNames,
-    reported: RefCell<BTreeSet<SourcePartition>>,
-    /// Those whose offsets are not yet in a batch.
-    unstored: RefCell<Vec<SourcePartition>>,
+    known: RefCell<Known>,
+}
+
+/// Columns are qualified by their tables.
+#[derive(Default)]
+struct Known {
+    is_surveyed: bool,
+    /// With whether it has had its warning.
+    accepted: BTreeMap<String, bool>,
+    withheld: BTreeSet<String>,
+    /// The offsets that are not yet in a batch.
+    unstored: Vec<SourceOffset>,
 }
 
 /// The unqualified names that excluded columns have or had. Case is ignored.
@@ -43,7 +63,7 @@ struct Original {
 }
 
 impl Namesakes {
-    /// Reads which columns earlier tasks have reported.
+    /// Reads which columns earlier tasks have noted.
     pub fn load(common: &Common, offsets: &SourceOffsets, warnings: Warnings) -> Self {
         let mut listed = ExcludedNames::default();
         for entry in common.config.list("column.exclude.list").into_iter().filter(|entry| is_plain(entry)) {
@@ -53,48 +73,157 @@ impl Namesakes {
             }
         }
 
-        let prefix = common.prefix.clone();
-        let reported = offsets.keys().filter(|partition| Self::owns(&prefix, partition)).cloned().collect();
-        Self { prefix, warnings, listed, reported: RefCell::new(reported), unstored: RefCell::default() }
+        let mut known = Known::default();
+        for (partition, offset) in offsets.iter().filter(|(partition, _)| Self::owns(&common.prefix, partition)) {
+            if let Some(column) = column_of(partition, ACCEPTED) {
+                known.accepted.insert(column, offset.get("warned").is_some_and(|warned| warned == true));
+            }
+            known.withheld.extend(column_of(partition, WITHHELD));
+            known.is_surveyed |= partition.fields().contains_key(SURVEYED);
+        }
+        Self { prefix: common.prefix.clone(), warnings, listed, known: RefCell::new(known) }
     }
 
-    /// Whether a source partition is that of a reported column.
+    /// Whether a source partition is that of a noted column.
     pub fn owns(prefix: &str, partition: &SourcePartition) -> bool {
-        partition.fields().get(PREFIX_FIELD).is_some_and(|own| own == prefix)
+        let fields = partition.fields();
+        [ACCEPTED[0], WITHHELD[0], SURVEYED].iter().any(|field| fields.get(*field).is_some_and(|own| own == prefix))
     }
 
-    /// Warns of the new namesakes among those of a table's `columns` that it is about to publish.
-    pub fn report<'a>(
+    /// Fails if the deletion of these offsets would publish a withheld column.
+    pub fn check_reset(common: &Common, offsets: &[SourceOffset]) -> Result<()> {
+        let deleted = offsets.iter().filter(|altered| altered.offset.is_none());
+        let mut withheld = deleted.filter_map(|altered| column_of(&altered.partition, WITHHELD));
+        let Some(column) = withheld.find(|column| common.columns.allows(column) && !is_published(common, column))
+        else {
+            return Ok(());
+        };
+        Err(Error::config(format_args!("a reset would publish {column}, which has the values of an excluded column"))
+            .with_remedy("Add it to column.exclude.list, or to column.publish.list."))
+    }
+
+    /// Accepts the namesakes among the columns of all tables, unless an earlier task has.
+    pub fn survey<'a>(
         &self,
-        table: &str,
-        columns: impl Iterator<Item = &'a str>,
-        published: impl Iterator<Item = &'a str>,
+        common: &Common,
+        tables: impl Iterator<Item = (String, Vec<&'a str>)>,
         excluded: &ExcludedNames,
     ) {
-        let substitutes = excluded.substitutes(table, &columns.map(str::to_lowercase).collect());
+        if !common.config.is_set("column.exclude.list") || self.known.borrow().is_surveyed {
+            return;
+        }
+
+        for (table, columns) in tables {
+            for (column, _) in self.find(&table, &columns, &columns, excluded) {
+                if common.columns.allows(&column) && !self.known.borrow().accepted.contains_key(&column) {
+                    self.accept(column, false);
+                }
+            }
+        }
+
+        let known = &mut *self.known.borrow_mut();
+        let partition = SourcePartition::new([(SURVEYED, self.prefix.as_str())]);
+        known.unstored.push(SourceOffset { partition, offset: Some(flag("surveyed", true)) });
+        known.is_surveyed = true;
+    }
+
+    /// Checks those of a table's `columns` that it is about to publish.
+    ///
+    /// # Errors
+    /// One of them is a new namesake.
+    pub fn check(
+        &self,
+        common: &Common,
+        table: &str,
+        columns: &[&str],
+        published: &[&str],
+        excluded: &ExcludedNames,
+    ) -> Result<()> {
         for name in published {
-            let known = [&excluded.origins, &self.listed.origins, &substitutes];
-            let Some(origin) = known.iter().find_map(|origins| origins.get(&name.to_lowercase())) else { continue };
-            let column = format!("{table}.{name}");
-            let partition = SourcePartition::new([(PREFIX_FIELD, self.prefix.as_str()), (COLUMN_FIELD, &column)]);
-            if !self.reported.borrow_mut().insert(partition.clone()) {
+            self.set_withheld(format!("{table}.{name}"), false);
+        }
+
+        for (column, origin) in self.find(table, columns, published, excluded) {
+            let has_warned = self.known.borrow().accepted.get(&column).copied();
+            if has_warned == Some(true) || is_published(common, &column) {
                 continue;
             }
 
-            let message = format!(
-                "The column {column} is published, and may be a copy of the excluded {origin}. If it is, add it to \
-                 column.exclude.list, and remove its values from the topic and the sinks. Then acknowledge this \
-                 warning."
-            );
-            self.warnings.raise_lasting(WarningKind::Other, &format!("published {column}"), message);
-            self.unstored.borrow_mut().push(partition);
+            let problem = format!("column {column} may be a copy of the excluded {origin}");
+            if has_warned.is_some() || !self.known.borrow().is_surveyed {
+                let message = format!(
+                    "The {problem}, and is published. If it is one, add it to column.exclude.list, and remove its \
+                     values from the topic and the sinks. Then acknowledge this warning."
+                );
+                self.warnings.raise_lasting(WarningKind::Other, &format!("published {column}"), message);
+                self.accept(column, true);
+            } else if !self.has_accepted_sibling(&column, &origin) {
+                return Err(Error::config(format_args!("the {problem}"))
+                    .with_remedy("If it is, add it to column.exclude.list, and otherwise to column.publish.list."));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes whether a qualified column is withheld.
+    pub fn set_withheld(&self, column: String, is_withheld: bool) {
+        let known = &mut *self.known.borrow_mut();
+        if known.withheld.contains(&column) == is_withheld {
+            return;
+        }
+
+        let offset = is_withheld.then(|| flag("withheld", true));
+        known.unstored.push(SourceOffset { partition: self.partition(WITHHELD, &column), offset });
+        if is_withheld {
+            known.withheld.insert(column);
+        } else {
+            known.withheld.remove(&column);
         }
     }
 
-    /// The offsets of the columns that were reported since the last call.
+    /// The offsets that have changed since the last call.
     pub fn take_offsets(&mut self) -> Vec<SourceOffset> {
-        let offset = || Some(Object::from_iter([("warned".to_owned(), true.into())]));
-        self.unstored.take().into_iter().map(|partition| SourceOffset { partition, offset: offset() }).collect()
+        std::mem::take(&mut self.known.get_mut().unstored)
+    }
+
+    /// The qualified namesakes among `candidates`, each with its origin.
+    fn find(
+        &self,
+        table: &str,
+        columns: &[&str],
+        candidates: &[&str],
+        excluded: &ExcludedNames,
+    ) -> Vec<(String, String)> {
+        let substitutes = excluded.substitutes(table, &columns.iter().map(|name| name.to_lowercase()).collect());
+        let known = [&excluded.origins, &self.listed.origins, &substitutes];
+        let namesake = |name: &&str| {
+            let origin = known.iter().find_map(|origins| origins.get(&name.to_lowercase()))?;
+            Some((format!("{table}.{name}"), origin.clone()))
+        };
+        candidates.iter().filter_map(namesake).collect()
+    }
+
+    /// Whether the column is accepted in another partition, shard or version of its table.
+    fn has_accepted_sibling(&self, column: &str, origin: &str) -> bool {
+        let are_siblings = |other: &str| {
+            let without_digits = |table: &str| table.replace(|symbol: char| symbol.is_ascii_digit(), "");
+            let pair = column.rsplit_once('.').zip(other.rsplit_once('.'));
+            pair.is_some_and(|((table, name), (other_table, other_name))| {
+                name == other_name && have_related_names(&without_digits(table), &without_digits(other_table))
+            })
+        };
+        !are_siblings(origin) && self.known.borrow().accepted.keys().any(|accepted| are_siblings(accepted))
+    }
+
+    fn accept(&self, column: String, has_warned: bool) {
+        let known = &mut *self.known.borrow_mut();
+        let offset = Some(flag("warned", has_warned));
+        known.unstored.push(SourceOffset { partition: self.partition(ACCEPTED, &column), offset });
+        known.accepted.insert(column, has_warned);
+    }
+
+    fn partition(&self, [prefix_field, field]: Fields, column: &str) -> SourcePartition {
+        SourcePartition::new([(prefix_field, self.prefix.as_str()), (field, column)])
     }
 }
 
@@ -146,6 +275,18 @@ impl Original {
             common == self.published.len() && common > 1
         }
     }
+}
+
+fn is_published(common: &Common, column: &str) -> bool {
+    common.published_columns.iter().any(|pattern| pattern.selects(column))
+}
+
+fn flag(name: &str, value: bool) -> Object {
+    Object::from_iter([(name.to_owned(), value.into())])
+}
+
+fn column_of(partition: &SourcePartition, [_, field]: Fields) -> Option<String> {
+    partition.fields().get(field)?.as_str().map(str::to_owned)
 }
 
 /// Whether one table's name, without its namespace, contains the other's.

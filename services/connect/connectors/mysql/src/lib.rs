@@ -103,6 +103,7 @@ impl Connector for BinlogConnector {
             let own = common.partition();
             if offsets.iter().any(|altered| altered.partition == own && altered.offset.is_none()) {
                 exclusions::check_reset(&settings, &context.access).await?;
+                Namesakes::check_reset(common, offsets)?;
                 incremental::note_reset(context);
             }
 

@@ -53,7 +53,7 @@ impl Table {
         };
         table.check_field_names(common)?;
         table.report_inherited_exclusions(shared);
-        table.report_namesakes(shared);
+        table.check_namesakes(shared)?;
         table.define_schemas(common, &shared.sources);
         Ok(table)
     }
@@ -118,22 +118,25 @@ impl Table {
             if shared.settings.common.columns.allows(&subject) {
                 let message = format!(
                     "The column {subject} is left out, because it may be an excluded column that was renamed or \
-                     copied. A reset of the offsets forgets that. Add it to column.exclude.list, or remove the old \
-                     name there and take a snapshot."
+                     copied. Add it to column.exclude.list, or remove the old name there and take a snapshot."
                 );
                 shared.context.warnings.raise(WarningKind::OmittedColumn, &subject, message);
+                shared.namesakes.set_withheld(subject, true);
             }
         }
     }
 
-    fn report_namesakes(&self, shared: &Shared) {
-        if self.is_captured {
-            let published = self.value_columns.iter().map(|index| self.definition.columns[*index].name.as_str());
-            // The server fills a generated key itself.
-            let published = published.filter(|name| *name != ROW_ID);
-            let columns = self.definition.columns.iter().map(|column| column.name.as_str());
-            shared.namesakes.report(&self.qualified_name, columns, published, &shared.excluded_names);
+    fn check_namesakes(&self, shared: &Shared) -> Result<()> {
+        if !self.is_captured {
+            return Ok(());
         }
+
+        let columns: Vec<_> = self.definition.columns.iter().map(|column| column.name.as_str()).collect();
+        // The server fills a generated key itself.
+        let published: Vec<_> =
+            self.value_columns.iter().map(|index| columns[*index]).filter(|name| *name != ROW_ID).collect();
+        let common = &shared.settings.common;
+        shared.namesakes.check(common, &self.qualified_name, &columns, &published, &shared.excluded_names)
     }
 
     fn check_field_names(&self, common: &Common) -> Result<()> {

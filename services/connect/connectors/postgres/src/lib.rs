@@ -90,6 +90,7 @@ impl Connector for PostgresConnector {
             let own = settings.common.partition();
             if offsets.iter().any(|altered| altered.partition == own && altered.offset.is_none()) {
                 exclusions::check_reset(&settings, context).await?;
+                Namesakes::check_reset(&settings.common, offsets)?;
                 incremental::note_reset(context);
             }
 

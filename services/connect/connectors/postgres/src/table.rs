@@ -11,7 +11,7 @@ mod layout;
 
 use highwater_connect_api::model::{Field, SchemaBuilder, Type, Value};
 use highwater_connect_api::{Data, Error, Header, Object, Result, WarningKind, Warnings};
-use highwater_connect_capture::{Collection, Common, StreamedRows, hints};
+use highwater_connect_capture::{Collection, StreamedRows, hints};
 
 use self::layout::Layout;
 use crate::catalog::{self, Definition};
@@ -40,8 +40,8 @@ pub struct Table {
     pub is_keyed: bool,
     /// The generated columns that the filters allow and the stream lacks, unless the publication chooses the columns.
     unsent: Vec<String>,
-    /// The error if two columns have one field.
-    collision: Option<Error>,
+    /// The error if two columns have one field, or if one may be the copy of an excluded column.
+    objection: Option<Error>,
     /// The key's columns that a mode can round, by their places, unless the user has accepted that.
     rounded_key: Vec<(usize, Rounding)>,
     warnings: Warnings,
@@ -82,21 +82,17 @@ impl Table {
             numbers: layout.numbers.clone(),
             is_keyed: false,
             unsent: layout.generated().filter(|_| !description.has_column_list).map(str::to_owned).collect(),
-            collision: None,
+            objection: None,
             rounded_key: Vec::new(),
             warnings: context.warnings.clone(),
             key: Vec::new(),
             value: Vec::new(),
         };
-        table.add_columns(&layout, &description.types, &settings.common);
+        table.add_columns(&layout, &description.types, shared);
         table.build_schemas();
         if settings.accepts_gaps(&table.name()) {
             table.rounded_key.clear();
         }
-
-        let published = table.value.iter().map(|column| relation.columns[column.index].name.as_str());
-        let columns = relation.columns.iter().map(|column| column.name.as_str());
-        shared.namesakes.report(&table.name(), columns, published, &history.excluded_names);
 
         let has_own_key = settings.common.key_columns(&table.name()).is_none();
         let has_unique_rows = has_own_key || table.definitions.iter().any(|column| column.order_position.is_some());
@@ -128,7 +124,8 @@ impl Table {
         Some(content.header())
     }
 
-    fn add_columns(&mut self, layout: &Layout, types: &[SqlType], common: &Common) {
+    fn add_columns(&mut self, layout: &Layout, types: &[SqlType], shared: &Shared) {
+        let common = &shared.settings.common;
         let config = &common.config;
         let key = layout.key(&self.warnings);
         let mut omitted = Vec::new();
@@ -137,6 +134,7 @@ impl Table {
             let is_captured = layout.is_captured(index);
             if !is_captured && layout.is_allowed_by_name(index) {
                 omitted.push(format!("{} (excluded under a former name, or in a table like this one)", attribute.name));
+                shared.namesakes.set_withheld(format!("{}.{}", self.name(), attribute.name), true);
             }
 
             // A key needs all its columns, so one of an unknown type is sent as text.
@@ -162,8 +160,11 @@ impl Table {
         }
         self.key.sort_by_key(|column| key.iter().position(|index| *index == column.index));
 
-        let names = self.value.iter().map(|column| layout.relation.columns[column.index].name.as_str());
-        self.collision = common.check_field_names(self.name(), names).err();
+        let columns: Vec<_> = layout.relation.columns.iter().map(|column| column.name.as_str()).collect();
+        let published: Vec<_> = self.value.iter().map(|column| columns[column.index]).collect();
+        let namesake =
+            shared.namesakes.check(common, &self.name(), &columns, &published, &shared.history.excluded_names);
+        self.objection = namesake.and(common.check_field_names(self.name(), published.into_iter())).err();
         self.report_omitted(&omitted);
     }
 
@@ -263,11 +264,13 @@ impl Table {
         if row.len() == self.relation.columns.len() { Ok(()) } else { Err(malformed("a row does not fit its table")) }
     }
 
+    fn check_objection(&self) -> Result<()> {
+        self.objection.clone().map_or(Ok(()), Err)
+    }
+
     /// Fails if the record of a new row would lack a column.
     pub fn check_columns(&self) -> Result<()> {
-        if let Some(collision) = &self.collision {
-            return Err(collision.clone());
-        }
+        self.check_objection()?;
         if self.unsent.is_empty() {
             return Ok(());
         }
@@ -315,6 +318,7 @@ impl Table {
 
     /// The key and the value of an old row. Required columns that it lacks get their default, or zero.
     pub fn old_row(&self, row: &[Cell]) -> Result<(Data, Value)> {
+        self.check_objection()?;
         let completed = |columns: &[Column]| {
             let complete = |(value, column): (Value, &Column)| match value {
                 Value::Null if column.is_required => column.default.clone().unwrap_or_else(|| column.mapping.zero()),

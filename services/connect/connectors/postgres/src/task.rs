@@ -118,6 +118,15 @@ impl Capture {
             shared.streamed.retain(|_| false);
         }
 
+        // Without a stream there is no history of tables, and none is newer than the snapshot.
+        if shared.streams() {
+            let Shared { history, settings, namesakes, .. } = &shared;
+            let tables = history
+                .shapes()
+                .map(|shape| (shape.qualified_name(), shape.streamed().map(|column| column.name.as_str()).collect()));
+            namesakes.survey(&settings.common, tables, &history.excluded_names);
+        }
+
         if stored.is_none() && offset.snapshot.is_some() && shared.incremental.was_reset() {
             let tables = snapshot::table_names(&mut shared).await?;
             shared.incremental.begin_rereading(tables);
