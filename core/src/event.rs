@@ -42,6 +42,8 @@ pub enum Event {
     Ready,
     /// The broker is ready to shut down: the response to [`Input::Leave`](crate::Input::Leave).
     Left,
+    /// A container that relays the registry or the REST proxy has asked for their ports.
+    RelayRequested,
     /// A node with an empty data directory has bootstrapped a new cluster.
     ClusterBootstrapped {
         /// The new cluster's id.

@@ -23,6 +23,7 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::Access(event) => log_access(log, event, repeats),
         Event::Ready => debug!(log, "shard ready"),
         Event::Left => debug!(log, "leadership handed over to other brokers"),
+        Event::RelayRequested => debug!(log, "a relay has asked for its ports"),
         Event::ClusterBootstrapped { cluster_id } => info!(log, "bootstrapped a new cluster"; "cluster" => cluster_id),
         Event::Waiting { wait, waited } => warn!(log, "{}", waits::warning(wait); "waited_s" => waited.as_secs()),
         Event::KeysErased { offset } => info!(log, "retired keys are erased on this node"; "offset" => offset.0),

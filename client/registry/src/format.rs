@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use highwater_client::{Error, Serde, SerdeError};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::model::Codec;
-use highwater_formats::registry_client::{Call, Definition, ErrorCode, clear_text_warning};
+use highwater_formats::registry_client::{Call, Definition, ErrorCode, encryption_refusal};
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_serdes::{Form, json};
 use highwater_text::without_bom;
@@ -104,9 +104,8 @@ impl Format {
             |error| SerdeError::transient(format_args!("cannot get the id of the schema of {subject}: {error}"));
         let (id, has_encryption_rules) = found.map_err(failed)?;
 
-        // The application may encrypt the fields itself, and this library has no log.
         if has_encryption_rules {
-            eprintln!("warning: {}", clear_text_warning(subject));
+            return Err(SerdeError::transient(encryption_refusal(subject)));
         }
         Ok(id)
     }

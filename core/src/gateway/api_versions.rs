@@ -8,11 +8,12 @@ use std::ops::RangeInclusive;
 
 use highwater_wire::api::Asker;
 use highwater_wire::api_versions::{
-    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, RELAY_CLIENT_ID, SupportedFeatureKey,
 };
 use highwater_wire::{ApiKey, ErrorCode};
 
 use super::call::Context;
+use crate::event::Event;
 use crate::metadata::features;
 
 /// The `client_software_name` of Highwater's own client.
@@ -38,7 +39,10 @@ pub fn advertised(api: ApiKey) -> Option<RangeInclusive<i16>> {
 }
 
 /// The response to a request in a version that is served.
-pub(super) fn respond(request: &ApiVersionsRequest, context: &Context<'_>) -> ApiVersionsResponse {
+pub(super) fn respond(request: &ApiVersionsRequest, context: &mut Context<'_>) -> ApiVersionsResponse {
+    if context.caller.client_id.as_deref() == Some(RELAY_CLIENT_ID) {
+        context.out.events.push(Event::RelayRequested);
+    }
     if let Err(error) = validate(request, context) {
         return ApiVersionsResponse { error_code: error.code(), ..Default::default() };
     }

@@ -23,7 +23,7 @@ pub use self::call::Call;
 pub use self::context::Location;
 pub use self::error::{ErrorCode, RegistryError};
 pub use self::references::{Closure, Resolver};
-pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version, clear_text_warning};
+pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version, encryption_refusal};
 use crate::framing::SchemaRef;
 
 /// The media type of requests and responses.

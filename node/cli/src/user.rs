@@ -52,7 +52,7 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Delete a user's credentials, which closes its connections and expires its delegation tokens. Its ACLs stay.
+    /// Delete a user's credentials, which ends its connections and tokens, and suspends its jobs. Its ACLs stay.
     Delete {
         /// The user name.
         name: String,
@@ -156,7 +156,7 @@ async fn delete(options: &ClientOptions, name: &str) -> Result<(), CliError> {
     alter(options, &format!("delete the user {name:?}"), request).await?;
 
     if has_acls {
-        eprintln!("warning: the ACLs of {name:?} stay, and its connectors and queries run until those are deleted");
+        eprintln!("warning: the ACLs of {name:?} stay, and apply to the next user of that name");
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! It never uses the credentials in its variables: each caller authenticates to the broker, as without it.
 
 use std::cell::RefCell;
-use std::io;
+use std::io::{self, Read as _, Write as _};
 use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,6 +12,8 @@ use highwater_http::Method;
 use highwater_http_client::Endpoint;
 use highwater_keys::Properties;
 use highwater_program::failure::Failure;
+use highwater_wire::api_versions::RELAY_CLIENT_ID;
+use highwater_wire::{ApiVersionsRequest, encode_request};
 use tokio::net::TcpStream;
 
 use crate::net::{self, Location};
@@ -22,6 +24,9 @@ use crate::{note, warn, zookeeper};
 /// How long the brokers may take to start.
 const START_WAIT_MAX: Duration = Duration::from_secs(60);
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a broker may take to open its port after it was asked to.
+const OPENING_WAIT_MAX: Duration = Duration::from_secs(2);
+const KAFKA_PORT: u16 = 9092;
 const JSON: &str = "application/json";
 
 const BOOTSTRAP_KEYS: [&str; 3] = ["kafkastore.bootstrap.servers", "bootstrap.servers", "kafka.brokers"];
@@ -101,9 +106,8 @@ impl Front {
 
         let deadline = Instant::now() + START_WAIT_MAX;
         while Instant::now() < deadline {
-            if let Some(current) =
-                self.broker_addresses(&keys).into_iter().find(|broker| prepare(broker, &keys).is_some())
-            {
+            let found = self.open_ports(&keys).find(|broker| prepare(broker, &keys).is_some());
+            if let Some(current) = found {
                 return Ok(Brokers { front: self, keys, current: RefCell::new(current) });
             }
             thread::sleep(net::RETRY_PAUSE);
@@ -117,12 +121,26 @@ impl Front {
         )))
     }
 
-    fn broker_addresses(self, keys: &Properties) -> Vec<Location> {
+    /// Asks one broker after another to open its port, and yields those that accept connections.
+    fn open_ports(self, keys: &Properties) -> impl Iterator<Item = Location> {
         let brokers = match first_of(keys, &BOOTSTRAP_KEYS) {
-            Some(servers) => Location::list(servers, 0),
+            Some(servers) => Location::list(servers, KAFKA_PORT),
             None => first_of(keys, &ZOOKEEPER_KEYS).map(zookeeper::registered_brokers).unwrap_or_default(),
         };
-        brokers.iter().map(|broker| Location::new(&broker.host, self.broker_port())).collect()
+        brokers.into_iter().filter_map(move |broker| {
+            // The port may be open although the request fails.
+            let patience = request_ports(&broker).map_or(Duration::ZERO, |()| OPENING_WAIT_MAX);
+            let deadline = Instant::now() + patience;
+
+            let port = Location::new(&broker.host, self.broker_port());
+            while port.connect().is_err() {
+                if Instant::now() >= deadline {
+                    return None;
+                }
+                thread::sleep(net::RETRY_PAUSE);
+            }
+            Some(port)
+        })
     }
 }
 
@@ -133,18 +151,25 @@ impl Brokers {
             return net::relay(client, server).await;
         }
 
-        // ZooKeeper has the new addresses of containers that were replaced.
+        // A broker that has restarted has to be asked again, and ZooKeeper has the new addresses of replaced containers.
         let front = self.front;
         let keys = self.keys.clone();
-        for broker in tokio::task::spawn_blocking(move || front.broker_addresses(&keys)).await? {
-            let Ok(server) = net::connect_upstream(&broker).await else { continue };
-            if self.current.replace(broker.clone()) != broker {
-                warn(format_args!("{current} is unreachable; relaying to {broker}"));
-            }
-            return net::relay(client, server).await;
+        let found = tokio::task::spawn_blocking(move || front.open_ports(&keys).next()).await?;
+        let broker = found.ok_or(io::ErrorKind::HostUnreachable)?;
+        if self.current.replace(broker.clone()) != broker {
+            warn(format_args!("{current} is unreachable; relaying to {broker}"));
         }
-        Err(io::ErrorKind::HostUnreachable.into())
+        net::relay(client, net::connect_upstream(&broker).await?).await
     }
+}
+
+/// Asks a broker for the ports of relays, with a request that needs no authentication.
+fn request_ports(broker: &Location) -> io::Result<()> {
+    let request = encode_request(&ApiVersionsRequest::default(), 0, 0, Some(RELAY_CLIENT_ID));
+    let mut stream = broker.connect()?;
+    stream.set_read_timeout(Some(OPENING_WAIT_MAX))?;
+    stream.write_all(&request.map_err(io::Error::other)?.into_bytes())?;
+    stream.read_exact(&mut [0])
 }
 
 fn first_of<'a>(keys: &'a Properties, names: &[&str]) -> Option<&'a str> {

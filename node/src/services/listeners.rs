@@ -6,6 +6,9 @@
 //!
 //! The default is loopback. Services on other machines need the registry of a secured cluster, so a directory that is
 //! created for one also gets the interfaces of its Kafka listener. The marker records that, so an upgrade opens no port.
+//!
+//! In the image, the ports for relays open once a relay asks for them. An upgrade closes no port either, so the marker
+//! records that too.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,7 +19,8 @@ use highwater_client_machine::Address;
 use highwater_container::Front;
 use highwater_core::config::{BrokerConfig, HttpListener};
 use highwater_platform::{https_url, is_loopback};
-use slog::{Logger, warn};
+use slog::{Logger, info, warn};
+use tokio::sync::Notify;
 
 use crate::data_dir::DataDir;
 use crate::listeners::{self, BindError};
@@ -25,6 +29,11 @@ use crate::listeners::{self, BindError};
 const FILE: &str = "http-by-default";
 /// Its contents in a directory that was created with `--secure` or `--join`.
 const SECURED: &str = "secured\n";
+/// Its contents in a directory that the image has created.
+const RELAYS_ON_REQUEST: &str = "relays on request\n";
+
+/// Wakes the HTTP thread when a relay has asked any shard for its ports.
+pub static RELAY_REQUESTS: Notify = Notify::const_new();
 
 /// An address on which HTTP is served.
 #[derive(Debug)]
@@ -76,9 +85,10 @@ pub fn bind(
     let marker = directory.path().join(FILE);
     if directory.owner().is_none() {
         // Whatever keeps it from being written also keeps the broker from starting, with a better message.
-        _ = write_marker(&marker, if is_secure { SECURED } else { "" });
+        _ = write_marker(&marker, marker_text(config, is_secure));
     }
-    let listeners = match fs::read_to_string(marker) {
+    let marked = fs::read_to_string(marker);
+    let listeners = match &marked {
         Ok(text) if config.http.is_default && text == SECURED => secured_defaults(config),
         Err(_) if config.http.is_default => Vec::new(),
         Ok(_) | Err(_) => config.http.listeners.clone(),
@@ -95,16 +105,38 @@ pub fn bind(
             Err(error) => return Err(HttpBindError(error)),
         }
     }
-    let is_open = |socket: &&HttpSocket| !socket.has_tls && !socket.address.ip().is_loopback();
-    if let Some(open) = sockets.iter().find(is_open).filter(|_| config.http.allowed_hosts.is_empty()) {
-        warn!(log, "web pages can reach {} by DNS rebinding; list its names in http.allowed.hosts", open.url);
-    }
-    sockets.extend(bind_for_fronts(config, log));
 
     // Last, so that a companion address cannot take the place of a configured one.
+    add_companions(&mut sockets);
+    if !config.http.is_default || !marked.is_ok_and(|text| text == RELAYS_ON_REQUEST) {
+        sockets.extend(bind_for_fronts(config, log));
+    }
+    Ok(sockets)
+}
+
+/// The names under which browsers may reach a socket unless `http.allowed.hosts` is set. `None` stands for any, since
+/// a foreign page has neither a certificate for its own name nor a password.
+pub(super) fn browsers_hosts(config: &BrokerConfig, socket: &HttpSocket) -> Option<Vec<String>> {
+    if socket.has_tls || config.listeners[config.http.security_listener].protocol.has_sasl() {
+        return None;
+    }
+
+    let advertised = config.listeners.iter().map(|listener| listener.advertised_host.clone());
+    let bound = config.http.listeners.iter().map(|listener| listener.host.clone());
+    Some(advertised.chain(bound).chain(["*".to_owned()]).collect())
+}
+
+fn add_companions(sockets: &mut Vec<HttpSocket>) {
     let companions: Vec<_> = sockets.iter().filter_map(HttpSocket::companion).collect();
     sockets.extend(companions);
-    Ok(sockets)
+}
+
+fn marker_text(config: &BrokerConfig, is_secure: bool) -> &'static str {
+    match (is_secure, config.is_drop_in) {
+        (true, _) => SECURED,
+        (false, true) => RELAYS_ON_REQUEST,
+        (false, false) => "",
+    }
 }
 
 /// Where others reach the HTTPS listener, if its certificate is from the cluster's CA.
@@ -137,7 +169,7 @@ fn secured_defaults(config: &BrokerConfig) -> Vec<HttpListener> {
 /// Binds the ports for the containers that stand in for a registry and a REST proxy.
 ///
 /// They have the authentication of a Kafka listener on the same address, so they admit nobody whom that does not.
-fn bind_for_fronts(config: &BrokerConfig, log: &Logger) -> Vec<HttpSocket> {
+pub(super) fn bind_for_fronts(config: &BrokerConfig, log: &Logger) -> Vec<HttpSocket> {
     let shared = &config.listeners[config.http.security_listener];
     let is_wanted = config.http.listeners.iter().any(|listener| config.http.is_default || !is_loopback(&listener.host));
     if !config.is_drop_in || !is_wanted || shared.protocol.is_encrypted() {
@@ -158,6 +190,11 @@ fn bind_for_fronts(config: &BrokerConfig, log: &Logger) -> Vec<HttpSocket> {
             Ok(bound) => sockets.extend(bound.into_iter().map(|socket| HttpSocket { front: Some(front), ..socket })),
             Err(error) => warn!(log, "registry and REST proxy containers cannot use this broker: {}", describe(&error)),
         }
+    }
+
+    add_companions(&mut sockets);
+    for socket in &sockets {
+        info!(log, "listening for relaying containers on {}", socket.url; "api" => ?socket.front);
     }
     sockets
 }

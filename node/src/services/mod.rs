@@ -14,7 +14,6 @@ mod rest;
 mod restore_administrator;
 mod upstream;
 
-use std::convert::Infallible;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -24,17 +23,17 @@ use highwater_audit::{Interface, Outcome, Record};
 use highwater_audit_shared::SharedJournal;
 use highwater_console::Console;
 use highwater_container::{CONTAINER_HOSTS, Front};
+use highwater_core::config::BrokerConfig;
 use highwater_http::{Caller, Method, Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Holder, Rejection, Service};
 use highwater_registry::api;
 use highwater_rest::{Proxy, Rejections};
 use highwater_security::Principal;
 use slog::{Logger, error, info, warn};
-use tokio::task::JoinSet;
 
 use self::authentication::Authenticator;
 use self::connections::Brokers;
-pub use self::listeners::{HttpSocket, advertised, bind};
+pub use self::listeners::{HttpSocket, RELAY_REQUESTS, advertised, bind};
 use self::oidc::SignIn;
 use self::platform::{Directory, PlatformApi};
 use self::registry::RegistryHandle;
@@ -81,11 +80,7 @@ pub fn serve(
     let files = Files::of(&setup.root);
     let https = advertised(&setup.config, &sockets);
     let console = upstream::settings(&setup.config, &directory, &files).map_err(io::Error::other)?;
-    for socket in &sockets {
-        if let Some(front) = socket.front {
-            info!(setup.log, "listening for relaying containers on {}", socket.url; "api" => ?front);
-            continue;
-        }
+    for socket in sockets.iter().filter(|socket| socket.front.is_none()) {
         info!(setup.log, "schema registry on {}", socket.url; "http" => &socket.url);
         if console.is_some() {
             info!(setup.log, "console on {}/console/", socket.url_for_browsers(https.as_ref()));
@@ -105,18 +100,10 @@ pub fn serve(
 
     let salt = highwater_os::seed()?;
     let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), dialer, log: log.clone() };
-    let policy =
-        BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
-    let server_config = Config { browsers: Some(policy), ..Config::default() };
-    let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock, audit.clone())?;
+    let is_served = !sockets.is_empty() || config.is_drop_in && config.http.is_default;
+    let registry = RegistryHandle::start(brokers.clone(), validations, is_served, clock, audit.clone())?;
     let rejections = Arc::new(Rejections::default());
-    let host = ProxyHost {
-        brokers,
-        registry: registry.clone(),
-        clock,
-        rejections: Arc::clone(&rejections),
-        warnings: Arc::default(),
-    };
+    let host = ProxyHost { brokers, registry: registry.clone(), clock, rejections: Arc::clone(&rejections) };
 
     let audit = audit.journal.clone();
     tokio::task::spawn_local(audit.clone().keep_summing());
@@ -140,11 +127,11 @@ pub fn serve(
         });
 
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
-        let authenticator = Authenticator::new(config, images, signing_keys, revocations, salt, clock, audit.clone());
+        let authenticator =
+            Authenticator::new(Arc::clone(&config), images, signing_keys, revocations, salt, clock, audit.clone());
         let authenticator = Rc::new(authenticator);
 
-        let mut listeners = JoinSet::new();
-        for socket in sockets {
+        let start = |socket: HttpSocket| {
             let tls = tls.clone().filter(|_| socket.has_tls);
             let service = Services {
                 tls,
@@ -160,25 +147,34 @@ pub fn serve(
                 log: log.clone(),
             };
 
-            let mut server_config = server_config.clone();
-            if let Some(policy) = server_config.browsers.as_mut().filter(|_| socket.front.is_some()) {
-                policy.hosts.extend(CONTAINER_HOSTS.map(str::to_owned));
-            }
-            listeners.spawn_local(highwater_http_server::serve(socket.listener, server_config, service));
-        }
+            let server_config = server_config(&config, &socket);
+            let log = log.clone();
+            tokio::task::spawn_local(async move {
+                let Err(failure) = highwater_http_server::serve(socket.listener, server_config, service).await;
+                error!(log, "cannot serve HTTP: {}", failure);
+            });
+        };
 
-        log_failures(listeners, &log).await;
+        let has_fronts = sockets.iter().any(|socket| socket.front.is_some());
+        sockets.into_iter().for_each(start);
+        if !has_fronts {
+            RELAY_REQUESTS.notified().await;
+            listeners::bind_for_fronts(&config, &log).into_iter().for_each(start);
+        }
         std::future::pending().await
     })?;
     Ok(rejections)
 }
 
-/// Waits for the listeners, which end only by failing.
-async fn log_failures(mut listeners: JoinSet<io::Result<Infallible>>, log: &Logger) {
-    while let Some(ended) = listeners.join_next().await {
-        let Err(failure) = ended.map_err(io::Error::other).flatten();
-        error!(log, "cannot serve HTTP: {}", failure);
+fn server_config(config: &BrokerConfig, socket: &HttpSocket) -> Config {
+    let mut hosts = config.http.allowed_hosts.clone();
+    if socket.front.is_some() {
+        hosts.extend(CONTAINER_HOSTS.map(str::to_owned));
     }
+
+    let browsers_hosts = listeners::browsers_hosts(config, socket);
+    let policy = BrowserPolicy { hosts, browsers_hosts, cors_origins: config.http.cors_origins.clone() };
+    Config { browsers: Some(policy), ..Config::default() }
 }
 
 /// What one listener serves.

@@ -1,6 +1,6 @@
 //! What the REST proxy gets from the node.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use highwater_client::Clock;
 use highwater_client_machine::Address;
@@ -12,7 +12,6 @@ use highwater_rest::{Host, Rejections, Runtime, Task, Transport};
 
 use super::connections::{self, Brokers, Connections};
 use super::registry::RegistryHandle;
-use crate::repeats::Repeats;
 
 #[derive(Clone)]
 pub(super) struct ProxyHost {
@@ -20,7 +19,6 @@ pub(super) struct ProxyHost {
     pub(super) registry: RegistryHandle,
     pub(super) clock: Clock,
     pub(super) rejections: Arc<Rejections>,
-    pub(super) warnings: Arc<Mutex<Repeats>>,
 }
 
 impl Runtime for ProxyHost {
@@ -42,13 +40,6 @@ impl Runtime for ProxyHost {
 }
 
 impl Host for ProxyHost {
-    fn warn(&self, line: String) {
-        let repeats = self.warnings.lock().expect("counting does not panic");
-        if let Some(left_out) = repeats.count(tokio::time::Instant::now(), line.clone()) {
-            slog::warn!(self.brokers.log, "REST proxy: {}", line; "left_out" => left_out);
-        }
-    }
-
     fn image(&self) -> Arc<Image> {
         self.brokers.images.borrow().clone().expect("authenticating a request waits for the first image")
     }

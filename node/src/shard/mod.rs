@@ -413,6 +413,8 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         let report = match event {
             Event::Ready => Report::Ready(self.context.id),
             Event::Left => Report::Left,
+            #[cfg(not(madsim))]
+            Event::RelayRequested => return crate::services::RELAY_REQUESTS.notify_one(),
             Event::Roster(roster) => return self.context.connections.tls.follow(roster),
             _ => return,
         };

@@ -70,7 +70,8 @@ impl Server {
         let list = |key| keys.list(key).into_iter().map(str::to_owned);
         let hosts = list("http.allowed.hosts").chain(list("rest.advertised.host.name"));
         let hosts = hosts.chain(listeners.iter().map(|listener| listener.host.clone())).collect();
-        let browsers = BrowserPolicy { hosts, cors_origins: list("access.control.allow.origin").collect() };
+        let cors_origins = list("access.control.allow.origin").collect();
+        let browsers = BrowserPolicy { hosts, cors_origins, browsers_hosts: None };
         Ok(Self {
             audit,
             listeners,

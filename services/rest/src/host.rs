@@ -23,9 +23,6 @@ pub trait Host: Runtime {
     /// The address at which a [`Transport`] reaches this broker.
     fn own_address(&self) -> Address;
 
-    /// Logs a warning, and repeats it now and then for as long as it is raised.
-    fn warn(&self, line: String);
-
     /// The connections for a new client, which authenticate as a node of the cluster.
     fn transport(&self) -> Box<dyn Transport>;
 

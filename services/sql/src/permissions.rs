@@ -82,7 +82,12 @@ pub(crate) async fn granted(
     Ok(granted)
 }
 
-/// Those of `wanted` that an owner has. All of them where owners cannot be checked, of which the server has warned.
+/// Whether a user has no permissions because it was deleted.
+pub(crate) async fn is_deleted(session: &mut Session, user: &Principal) -> Result<bool, CheckError> {
+    Ok(session.call(Target::Any, admin::acls::check(Some(user), [])).await?.is_deleted)
+}
+
+/// Those of `wanted` that an owner has. All of them where owners cannot be checked.
 pub(crate) async fn granted_to(
     session: &mut Session,
     owner: &Owner,

@@ -190,7 +190,7 @@ fn http_config(config: &Config, http: &[Listener]) -> highwater_http_server::Con
     let allowed = config.list("http.allowed.hosts").into_iter().map(str::to_owned);
     let hosts = allowed.chain(http.iter().map(|listener| listener.host.clone())).collect();
     highwater_http_server::Config {
-        browsers: Some(BrowserPolicy { hosts, cors_origins: Vec::new() }),
+        browsers: Some(BrowserPolicy { hosts, ..Default::default() }),
         ..Default::default()
     }
 }

@@ -145,6 +145,7 @@ impl CoreEvents {
             CoreEvent::Roster(_) => env.outcome.branch("roster changed"),
             CoreEvent::ForeignNodeRejected { .. } => env.outcome.branch("unknown node rejected"),
             CoreEvent::OlderNodeRejected { reason } => unreachable!("all simulated nodes have one version: {reason}"),
+            CoreEvent::RelayRequested => unreachable!("no simulated client is a relay"),
             CoreEvent::Left => {
                 let now = env.queue.now();
                 self.shutdowns.judge_leaving(now, index, env.phase, &env.options, &env.brokers, &mut env.oracle);

@@ -40,6 +40,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
             note(format!("opens the log, which ends at {log_end_offset}"), of(*partition))
         }
         CoreEvent::Left => note("has handed over its leaderships".to_owned(), None),
+        CoreEvent::RelayRequested => None,
         CoreEvent::ClusterBootstrapped { .. } => note("bootstraps the cluster".to_owned(), None),
         CoreEvent::Waiting { wait, .. } => note(format!("waits: {wait:?}"), None),
         CoreEvent::Roster(roster) => note(format!("knows the keys of {} nodes", roster.nodes.len()), None),

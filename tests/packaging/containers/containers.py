@@ -336,7 +336,12 @@ def the_controller_port_of_a_single_secured_broker_is_closed(engine):
 
     single = broker("single")
     round_trip(engine, "single:9092", *login("ann", "s3cret"))
-    assert status(single, "single:18081/subjects", "-uann:s3cret") == 200
+
+    # The ports for relays open only once one has asked for them.
+    assert status(single, "single:18081/subjects") == 0
+    engine.create(Spec(["registry"], {"SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS": "single:9092"})).start()
+    wait_for("the relay", lambda: status(single, "registry:8081/subjects", "-uann:s3cret") == 200)
+    assert status(single, "single:18081/subjects") == 401
 
     broker("trusted", HIGHWATER_UNSAFE_ALLOW_UNAUTHENTICATED_NODES="true")
     first = broker("first", KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR="3")

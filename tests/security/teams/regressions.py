@@ -9,7 +9,7 @@ import psycopg
 from harness import wait_for
 from setting import file_sink, ok
 
-CLEAR_TEXT = "written in clear text"
+ENCRYPTION_RULES = "has encryption rules"
 
 
 def declare(user, name, topic):
@@ -179,8 +179,8 @@ def a_failed_sink_has_no_lag_of_zero(platform, own, other):
     ok(own.owner.http(platform.connect, f"DELETE /connectors/{name}"))
 
 
-def writers_warn_of_encryption_rules(platform, own, other):
-    """They wrote the fields in clear text without a word."""
+def writers_refuse_encryption_rules(platform, own, other):
+    """They wrote the fields in clear text."""
     user = own.owner
     topic = f"{own.name}-cards"
     schema = {"type": "record", "name": "Card", "fields": [{"name": "ITEM", "type": "string"}]}
@@ -189,16 +189,20 @@ def writers_warn_of_encryption_rules(platform, own, other):
     succeed(user, f"topic create {topic} --partitions 1")
     schema_id = ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", version))["id"]
 
-    assert CLEAR_TEXT in platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n').stderr
+    produced = platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n', check=False)
+    assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
 
     record = {"value": {"schema_id": schema_id, "data": {"ITEM": "b"}}}
-    ok(user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record))
-    wait_for("the REST proxy's warning", lambda: CLEAR_TEXT in platform.broker.log())
+    assert ENCRYPTION_RULES in user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record).text
 
-    assert CLEAR_TEXT not in user.sql("SHOW QUERIES").text
-    ok(user.sql(f"CREATE STREAM {own.name}_cards WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='AVRO',"
-                f" VALUE_SCHEMA_ID={schema_id}) AS SELECT item FROM {own.name}_copy"))
-    assert CLEAR_TEXT in user.sql("SHOW QUERIES").text
+    create = (f"CREATE STREAM {own.name}_cards WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='AVRO',"
+              f" VALUE_SCHEMA_ID={schema_id})")
+    assert ENCRYPTION_RULES in user.sql(f"{create} AS SELECT item FROM {own.name}_copy").text
+    ok(user.sql(create))
+    assert ENCRYPTION_RULES in user.sql(f"INSERT INTO {own.name}_cards VALUES ('c')").text
+    ok(user.sql(f"INSERT INTO {own.name}_cards SELECT item FROM {own.name}_copy EMIT CHANGES"))
+    ok(user.sql(f"INSERT INTO {own.name}_copy (item) VALUES ('d')"))
+    wait_for("a query that waits", lambda: ENCRYPTION_RULES in user.sql("SHOW QUERIES").text, interval=0.5)
 
     ok(user.http(platform.connect, f"PUT /connectors/{topic}/config", {
         "connector.class": "FileStreamSource", "file": own.export, "topic": topic,
@@ -209,7 +213,36 @@ def writers_warn_of_encryption_rules(platform, own, other):
     def status():
         return user.http(platform.connect, f"GET /connectors/{topic}/status").text
 
-    wait_for(lambda: f"a warning in {status()}", lambda: CLEAR_TEXT in status(), interval=0.5)
+    wait_for(lambda: f"a failure in {status()}", lambda: ENCRYPTION_RULES in status(), interval=0.5)
+    assert succeed(user, f"consume {topic} --from-beginning --exit-at-end").strip() == ""
+
+
+def the_jobs_of_a_deleted_user_are_suspended(platform, own, other):
+    """They ran for as long as its ACLs existed."""
+    user = own.member()
+    name = f"{own.name}-leaver"
+    ok(user.http(platform.connect, f"PUT /connectors/{name}/config", {
+        "connector.class": "FileStreamSink", "file": f"owners/{user.name}/out", "topics": f"{own.name}-orders"}))
+    ok(user.sql(f"CREATE STREAM {own.name}_leaver WITH (KAFKA_TOPIC='{name}') AS SELECT * FROM {own.name}_copy"))
+
+    def task():
+        return next(iter(own.owner.http(platform.connect, f"GET /connectors/{name}/status").json()["tasks"]), {})
+
+    wait_for("a running task", lambda: task().get("state") == "RUNNING", interval=0.5)
+    platform.administer(f"user delete {user.name}")
+    paused = wait_for("a paused task", lambda: (status := task()).get("state") == "PAUSED" and status, interval=0.5)
+    assert f"User:{user.name} does not exist" in str(paused), paused
+    wait_for("a suspended query", lambda: f"User:{user.name} was deleted" in own.owner.sql("SHOW QUERIES").text)
+
+
+def an_owners_connector_reaches_only_listed_hosts(platform, own, other):
+    """It reached all that the worker did, such as a database that trusts loopback."""
+    path = f"/connectors/{own.name}-caller"
+    keys = {"connector.class": "io.confluent.connect.http.HttpSinkConnector", "topics": f"{own.name}-orders",
+            "http.api.url": "http://127.0.0.1:1/"}
+    response = own.owner.http(platform.connect, f"PUT {path}/config", keys)
+    assert "connect.allowed.hosts" in response.text, response.text
+    assert f"{own.name}-caller" not in own.owner.http(platform.connect, "GET /connectors").text
 
 
 def a_revoked_sql_server_is_not_ready(platform, own, other):
@@ -228,7 +261,9 @@ REGRESSIONS = [
     the_connections_of_a_deleted_user_end,
     scrapers_get_the_series_of_all_queries,
     a_failed_sink_has_no_lag_of_zero,
-    writers_warn_of_encryption_rules,
+    writers_refuse_encryption_rules,
+    the_jobs_of_a_deleted_user_are_suspended,
+    an_owners_connector_reaches_only_listed_hosts,
     # It leaves the platform without SQL.
     a_revoked_sql_server_is_not_ready,
 ]

@@ -132,18 +132,19 @@ def an_administrator_hands_over_the_query_of_a_user_who_leaves(broker: TeamsBrok
     wait_for("the end of Alice's lookups", lambda: not alice.send(LOOKUP[:-1]).ok, PROMISED_SECONDS)
 
 
-def a_server_that_may_not_ask_warns_and_keeps_running(broker: TeamsBroker, server: SqlServer) -> None:
+def a_server_that_may_not_ask_suspends_its_queries(broker: TeamsBroker, server: SqlServer) -> None:
     broker.revoke("sql", "Describe --cluster")
     wait_for("warning", lambda: "acl create --principal sql --operation Describe --cluster" in server.log())
     assert "highwater_sql_owners_unchecked 1" in server.get("/metrics").text
 
-    broker.revoke("bob", READ)
     server.stop()
     server.start()
     server.run(INSERT)
-    server.wait_for_rows(LOOKUP, [[5]] * 4)
+    wait_for("the reason", lambda: "may not ask for the permissions" in User(server, "ops").send("SHOW QUERIES").text)
 
     broker.grant("sql", "Describe --cluster")
+    server.wait_for_rows(LOOKUP, [[5]] * 4)
+    broker.revoke("bob", READ)
     wait_for_suspension([server])
 
 
@@ -187,7 +188,7 @@ def main() -> None:
         a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker, server)
         an_alias_does_not_lend_the_servers_permissions(broker, server)
         an_administrator_hands_over_the_query_of_a_user_who_leaves(broker, server)
-        a_server_that_may_not_ask_warns_and_keeps_running(broker, server)
+        a_server_that_may_not_ask_suspends_its_queries(broker, server)
         the_push_queries_of_a_deleted_user_end(broker, server)
     print("queries followed their owners' permissions, and counted each record once")
 

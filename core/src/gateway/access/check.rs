@@ -7,6 +7,7 @@ use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::check_access::AccessCheck;
 use highwater_wire::{CheckAccessRequest, CheckAccessResponse, ErrorCode};
 
+use crate::config::ClientAuth;
 use crate::gateway::call::Context;
 
 /// Handles CheckAccess. About another user it reveals no more than DescribeAcls, and needs the same permission.
@@ -24,13 +25,37 @@ fn verdicts(context: &mut Context<'_>, request: &CheckAccessRequest) -> Result<C
         }
     };
 
-    let allowed = request.checks.iter().map(|check| is_allowed(context, &principal, check));
+    // A deleted user's ACLs stay, and must not keep its connectors and queries running.
+    let is_deleted = request.user.as_ref().is_some_and(|name| is_deleted(context, name));
+    let allowed = request.checks.iter().map(|check| Some(is_allowed(context, &principal, check)? && !is_deleted));
     Ok(CheckAccessResponse {
         error_code: 0,
         user: principal.name().map(ToString::to_string),
         is_first_administrator: principal.is_first_administrator(),
         allowed: allowed.collect::<Option<_>>().ok_or(ErrorCode::InvalidRequest)?,
+        is_deleted,
     })
+}
+
+/// Whether nobody can log in under a name. That is never certain where tokens or certificates name users.
+fn is_deleted(context: &Context<'_>, name: &str) -> bool {
+    let Context { config, image, .. } = context;
+    let access = image.access();
+    if image.authorizer().is_none() || access.has_user(name) {
+        return false;
+    }
+
+    let mut has_passwords = false;
+    for (_, listener) in config.listeners.iter().enumerate().filter(|(index, _)| !config.is_internal(*index)) {
+        let login = &config.access.logins[&listener.name];
+        let tls = config.tls.get(&listener.name).filter(|_| !listener.protocol.has_sasl());
+        let has_certificates = tls.is_some_and(|tls| tls.client_auth != ClientAuth::None);
+        if has_certificates || login.bearer.is_some() || login.users.contains_key(name) {
+            return false;
+        }
+        has_passwords |= listener.protocol.has_sasl();
+    }
+    has_passwords
 }
 
 /// `None` if the check names no single operation, or no resource type.

@@ -400,7 +400,7 @@ fn anybody_may_check_its_own_permissions_and_only_an_operator_those_of_others() 
         let response = ask!(world, CheckAccess, highwater_client_machine::admin::acls::check(who.as_ref(), checks), 0);
         (response.error_code, response.user.unwrap_or_default(), response.allowed)
     };
-    let mut world = World::secured(&[]);
+    let mut world = World::secured(&[("ssl.client.auth", "required")]);
     world.add_administrator();
     world.allow(&[(Read, Resource::topic("t"))]);
     assert_eq!(check(&mut world, None), (0, "alice".to_owned(), vec![true, false]));
@@ -410,4 +410,16 @@ fn anybody_may_check_its_own_permissions_and_only_an_operator_those_of_others() 
     assert_eq!(check(&mut world, Some(Principal::user("root"))).2, [true, true]);
     assert_eq!(check(&mut world, Some(Principal::named("admin", true))).2, [true, true]);
     assert_eq!(check(&mut world, Some(Principal::named("admin", false))).2, [false, false]);
+}
+
+/// Its connectors and queries ran on, since its ACLs stay.
+#[test]
+fn a_user_who_cannot_log_in_has_no_permissions() {
+    for (more, is_deleted) in [(&[][..], true), (&[("ssl.client.auth", "required")], false)] {
+        let mut world = World::secured(&[&[("super.users", "User:root;User:gone")], more].concat());
+        let checks = [(Read, Resource::topic("t"))];
+        let request = highwater_client_machine::admin::acls::check(Some(&Principal::user("gone")), checks);
+        let response = ask!(world, CheckAccess, request, 0);
+        assert_eq!((response.is_deleted, response.allowed), (is_deleted, vec![!is_deleted]));
+    }
 }

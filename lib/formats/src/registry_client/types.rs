@@ -122,9 +122,12 @@ fn avro() -> SchemaType {
     SchemaType::Avro
 }
 
-/// What a writer says about a schema with encryption rules.
-pub fn clear_text_warning(subject: &str) -> String {
-    format!("the schema of {subject} has encryption rules, which are not applied: its fields are written in clear text")
+/// Why a writer refuses a schema with encryption rules.
+pub fn encryption_refusal(subject: &str) -> String {
+    format!(
+        "the schema of {subject} has encryption rules, which Highwater does not apply. Use a producer that does, or \
+         disable the rules to write clear text"
+    )
 }
 
 fn asks_for_encryption<'de, D: Deserializer<'de>>(rule_set: D) -> Result<bool, D::Error> {

@@ -29,8 +29,14 @@ pub(crate) enum Origin {
 impl Origin {
     pub(crate) fn check(head: &Parts, policy: &BrowserPolicy, is_loopback: bool) -> Result<Self, Failure> {
         let host = head.uri.authority().map(Authority::to_string).or_else(|| header(head, HOST));
-        let is_restricted = is_loopback || !policy.hosts.is_empty();
-        if let Some(host) = host.as_ref().filter(|host| is_restricted && !is_allowed(host, policy, is_loopback)) {
+        let listed = if is_loopback || !policy.hosts.is_empty() {
+            Some(&policy.hosts)
+        } else {
+            policy.browsers_hosts.as_ref().filter(|_| may_be_rebound(head))
+        };
+        if let Some((host, listed)) = host.as_ref().zip(listed)
+            && !is_allowed(host, listed, is_loopback)
+        {
             let reason =
                 if is_loopback { "this server listens on loopback" } else { "it is not in http.allowed.hosts" };
             return Err(Failure::new(403, format!("the host {host} is not allowed: {reason}")));
@@ -85,16 +91,20 @@ fn is_origin_of(origin: &str, host: &str) -> bool {
     is_origin && uri.authority().is_some_and(|authority| host.eq_ignore_ascii_case(authority.as_str()))
 }
 
+/// Whether a request may be from a page that was loaded over plain HTTP. No script can remove `Accept-Language`. A
+/// browser sends `Sec-Fetch-Mode` only over TLS or to localhost, and Node.js sends both headers.
+fn may_be_rebound(head: &Parts) -> bool {
+    let has = |name: &str| head.headers.contains_key(name);
+    (has("accept-language") || has("origin")) && !has("sec-fetch-mode")
+}
+
 /// Only a name can be rebound, so beyond loopback any address passes.
-fn is_allowed(authority: &str, policy: &BrowserPolicy, is_loopback: bool) -> bool {
+fn is_allowed(authority: &str, hosts: &[String], is_loopback: bool) -> bool {
     let Ok(authority) = authority.parse::<Authority>() else { return false };
     let host = authority.host().trim_matches(['[', ']']);
     host.eq_ignore_ascii_case("localhost")
         || host.parse().is_ok_and(|address: IpAddr| !is_loopback || address.to_canonical().is_loopback())
-        || policy
-            .hosts
-            .iter()
-            .any(|listed| listed.eq_ignore_ascii_case(host) || listed == "*" && !host.contains(['.', ':']))
+        || hosts.iter().any(|listed| listed.eq_ignore_ascii_case(host) || listed == "*" && !host.contains(['.', ':']))
 }
 
 fn header(head: &Parts, name: HeaderName) -> Option<String> {
@@ -116,6 +126,25 @@ mod tests {
             ("null", "null", false),
         ] {
             assert_eq!(is_origin_of(origin, host), expected, "{origin}");
+        }
+    }
+
+    #[test]
+    fn without_a_list_only_browsers_are_held_to_the_servers_own_names() {
+        let policy = BrowserPolicy { browsers_hosts: Some(vec!["own.test".to_owned()]), ..Default::default() };
+        for (host, headers, passes) in [
+            ("rebound.test", &["accept-language"][..], false),
+            ("own.test:8081", &["accept-language"], true),
+            ("192.0.2.1", &["accept-language"], true),
+            ("alias.test", &["accept-encoding"], true),
+            ("proxied.test", &["accept-language", "sec-fetch-mode"], true),
+        ] {
+            let mut request = hyper::Request::builder().header(HOST, host);
+            for name in headers {
+                request = request.header(*name, "");
+            }
+            let head = request.body(()).expect("it is valid").into_parts().0;
+            assert_eq!(Origin::check(&head, &policy, false).is_ok(), passes, "{host} {headers:?}");
         }
     }
 

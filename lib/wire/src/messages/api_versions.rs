@@ -4,6 +4,9 @@
 
 use crate::{Message, Part};
 
+/// The client id with which a container asks a broker to open the ports that it relays to. Highwater's own.
+pub const RELAY_CLIENT_ID: &str = "highwater-relay";
+
 /// A request for the APIs, versions and features that a broker supports.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]

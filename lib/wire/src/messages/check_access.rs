@@ -40,4 +40,7 @@ pub struct CheckAccessResponse {
     pub is_first_administrator: bool,
     /// Whether each of the request's operations is allowed, in their order.
     pub allowed: Vec<bool>,
+    /// Whether all are denied because the user cannot log in any more.
+    #[field(tag = 0, ignorable)]
+    pub is_deleted: bool,
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::model::CodecError;
-use highwater_formats::registry_client::{Closure, RegistryError, Version, clear_text_warning};
+use highwater_formats::registry_client::{Closure, RegistryError, Version, encryption_refusal};
 use highwater_formats::transcoder::{FramingEncoder, JsonForm, Transcoder};
 
 use super::source::SourceOptions;
@@ -105,7 +105,7 @@ impl RecordEncoder {
             let subject = format!("{topic}-{part}");
             let (id, closure) = source.fetch(&subject, &registry)?;
             if closure.definition.has_encryption_rules {
-                eprintln!("warning: {}", clear_text_warning(&subject));
+                return Err(CliError::Usage(encryption_refusal(&subject)));
             }
 
             // An id is unique only within a context.

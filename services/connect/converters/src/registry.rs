@@ -215,20 +215,11 @@ impl RegistryConverter {
         Ok(Writer { prefix, is_raw: is_raw(encoding.target()), encoding, expires })
     }
 
-    /// Fails or warns if the schema asks for encryption, which no converter applies.
+    /// Fails if the schema asks for encryption, which no converter applies.
     fn check_rules(&self, topic: &str, has_encryption_rules: bool) -> Result<()> {
-        if !has_encryption_rules {
-            return Ok(());
+        if has_encryption_rules && self.rejects_encryption_rules {
+            return Err(Error::config(registry_client::encryption_refusal(&self.topic_subject(topic))));
         }
-
-        let subject = self.topic_subject(topic);
-        if self.rejects_encryption_rules {
-            let cause = format!("the schema of {subject} has encryption rules, which are not supported");
-            return Err(Error::config(cause).with_remedy(
-                "Use a producer that applies them, or unset reject.encryption.rules to write clear text.",
-            ));
-        }
-        self.warnings.raise(WarningKind::Other, &subject, registry_client::clear_text_warning(&subject));
         Ok(())
     }
 

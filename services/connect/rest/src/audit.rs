@@ -52,8 +52,8 @@ pub(crate) fn record(call: &Call<'_>, operation: Operation, status: u16, message
 fn change_detail(call: &Call<'_>, connector: &str) -> Option<String> {
     let users = match call.worker.info(connector).ok()?.ownership {
         None => "it has no owner".to_owned(),
-        Some(Ownership { owner, editor: None }) => format!("its owner is {owner}"),
-        Some(Ownership { owner, editor: Some(editor) }) => format!("its owner is {owner}, and its editor {editor}"),
+        Some(Ownership { owner, editor: None, .. }) => format!("its owner is {owner}"),
+        Some(Ownership { owner, editor: Some(editor), .. }) => format!("its owner is {owner}, and its editor {editor}"),
     };
 
     let keys: Vec<String> = call.changed_keys.take().into_iter().collect();

@@ -83,7 +83,7 @@ pub(crate) fn info_json(worker: &Worker, info: &ConnectorInfo) -> Value {
 
 /// The object with the fields `owner` and `editor`, where there is one.
 pub(crate) fn with_ownership(mut body: Value, ownership: Option<&Ownership>) -> Value {
-    let Some(Ownership { owner, editor }) = ownership else { return body };
+    let Some(Ownership { owner, editor, .. }) = ownership else { return body };
     body["owner"] = json!(owner.to_string());
     if let Some(editor) = editor {
         body["editor"] = json!(editor.to_string());

@@ -108,7 +108,8 @@ pub(crate) async fn ownership_after(
     let ownership = match &stored.ownership {
         Some(ownership) if call.is_owner(ownership) => {
             let editor = ownership.editor.clone().filter(|_| !approves(edit, &shown, sent));
-            return Ok(Some(Ownership { owner: ownership.owner.clone(), editor }));
+            let needs_listed_hosts = ownership.needs_listed_hosts || !only_tunes(&shown, sent);
+            return Ok(Some(Ownership { owner: ownership.owner.clone(), editor, needs_listed_hosts }));
         }
         unchanged if call.is_administrator().await? => return Ok(unchanged.clone()),
         None => return Err(ownerless()),
@@ -123,7 +124,7 @@ pub(crate) async fn ownership_after(
     let is_kept = |key: &&String| sent.get(*key) == shown.get(*key) && shown.get(*key) != stored.config.get(*key);
     match sent.keys().find(is_kept) {
         Some(key) => Err(Failure::new(403, format_args!("This edit keeps the secret in {key}. {EDITORS_LIMIT}"))),
-        None => Ok(Some(Ownership { editor, ..ownership })),
+        None => Ok(Some(Ownership { editor, ..Ownership::of(ownership.owner) })),
     }
 }
 

@@ -138,8 +138,8 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     Key::new(
         "connect.allowed.hosts",
         List,
-        "The hosts that a connector from the REST API may name, such as `db1` or `*.example.com`. The default is all \
-         but link-local addresses.",
+        "The hosts that a connector from the REST API may name, such as `db1` or `*.example.com`. By default an \
+         administrator's may name all but link-local addresses, and another owner's none.",
     ),
     Key::new(
         "connect.allow.instance.credentials",

@@ -129,6 +129,7 @@ impl Node {
             config: config.clone(),
             planned: additions,
             scope: if is_operators { Scope::Operator } else { Scope::Shared },
+            needs_listed_hosts: false,
             gate: None,
             task: planned.map_or(0, |(task, _)| task),
             warnings: Warnings::default(),

@@ -31,6 +31,8 @@ pub struct Ownership {
     /// The user who has changed it without the owner's approval, unless that is an administrator. Not every topic is
     /// known at the time of an edit, so the editor's permissions apply while it runs.
     pub editor: Option<Principal>,
+    /// Whether its hosts must be in `connect.allowed.hosts`. Records of 0.1.6 lack this until a user changes them.
+    pub needs_listed_hosts: bool,
 }
 
 /// A permission that a user lacks.
@@ -40,12 +42,16 @@ pub struct Denial {
     pub user: Principal,
     /// The permission.
     pub need: Need,
+    /// Whether the user has no permissions because it was deleted.
+    pub is_deleted: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 struct OwnershipRecord {
     owner: UserRecord,
     editor: Option<UserRecord>,
+    #[serde(default, rename = "needs-listed-hosts")]
+    needs_listed_hosts: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,7 +64,7 @@ struct UserRecord {
 impl Ownership {
     /// That of a configuration which its owner has written.
     pub fn of(owner: Principal) -> Self {
-        Self { owner, editor: None }
+        Self { owner, editor: None, needs_listed_hosts: true }
     }
 
     /// The text of a denial. If it is the editor's, the text says how to do without that user.
@@ -84,20 +90,29 @@ impl Serialize for Ownership {
             name: name_of(user).to_owned(),
             first_administrator: user.is_first_administrator(),
         };
-        OwnershipRecord { owner: record(&self.owner), editor: self.editor.as_ref().map(record) }.serialize(serializer)
+        let Self { owner, editor, needs_listed_hosts } = self;
+        OwnershipRecord {
+            owner: record(owner),
+            editor: editor.as_ref().map(record),
+            needs_listed_hosts: *needs_listed_hosts,
+        }
+        .serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Ownership {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let user = |record: UserRecord| Principal::named(&record.name, record.first_administrator);
-        let record = OwnershipRecord::deserialize(deserializer)?;
-        Ok(Self { owner: user(record.owner), editor: record.editor.map(user) })
+        let OwnershipRecord { owner, editor, needs_listed_hosts } = OwnershipRecord::deserialize(deserializer)?;
+        Ok(Self { owner: user(owner), editor: editor.map(user), needs_listed_hosts })
     }
 }
 
 impl fmt::Display for Denial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_deleted {
+            return write!(f, "{} does not exist; name another owner with `highwater connect transfer`", self.user);
+        }
         write!(f, "{} lacks the permission {}", self.user, self.need)
     }
 }

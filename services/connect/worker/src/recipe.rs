@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use highwater_client_machine::{GroupConfig, Position, Topics};
 use highwater_connect_api::{
-    Access, AclOperation, Config, Connector, Context, Delivery, Direction, Error, Need, Pattern, Permit, Plugins,
-    Problem, Properties, Warnings, replace_secrets, with_prefix,
+    Access, AclOperation, Config, Connector, Context, Delivery, Direction, Error, Hosts, Need, Pattern, Permit,
+    Plugins, Problem, Properties, Warnings, replace_secrets, with_prefix,
 };
 use highwater_wire::Isolation;
 
@@ -20,7 +20,7 @@ use crate::owner::{Gate, share};
 use crate::pipeline::Pipeline;
 use crate::session::Session;
 use crate::task::TopicRules;
-use crate::{Host, Scope, Settings, unknown_protections};
+use crate::{Host, Ownership, Scope, Settings, unknown_protections};
 
 /// The longest connector name. It is a part of group ids, transactional ids and record keys.
 const NAME_BYTES_MAX: usize = 200;
@@ -41,6 +41,8 @@ pub(crate) struct Order {
     /// The keys that the connector has planned for a task. They may quote the other system, so they are never resolved.
     pub planned: Properties,
     pub scope: Scope,
+    /// See [`Ownership::needs_listed_hosts`]. It holds only in a confined scope.
+    pub needs_listed_hosts: bool,
     /// Set while it runs for an owner.
     pub gate: Option<Arc<Gate>>,
     pub task: u32,
@@ -95,8 +97,11 @@ impl OffsetReset {
 
 impl Order {
     /// The same order with no more than an owner's scope.
-    pub fn within(self, scope: &Scope) -> Self {
-        if scope.is_confined() { Self { scope: scope.clone(), ..self } } else { self }
+    pub fn within(self, scope: &Scope, ownership: &Ownership) -> Self {
+        if !scope.is_confined() {
+            return self;
+        }
+        Self { scope: scope.clone(), needs_listed_hosts: ownership.needs_listed_hosts, ..self }
     }
 
     /// Resolves the configuration, and checks it against the tables of keys.
@@ -124,12 +129,17 @@ impl Order {
         };
 
         let settings = Arc::clone(&self.settings);
+        let mut access = settings.access_in(&self.scope);
+        if self.scope.is_confined() && self.needs_listed_hosts && access.hosts == Hosts::NotLinkLocal {
+            Arc::make_mut(&mut access).hosts = Hosts::Only(Vec::new());
+        }
+
         let context = Context {
             group: settings.group.clone(),
             connector: self.config["name"].clone(),
             task: self.task,
             config,
-            access: settings.access_in(&self.scope),
+            access,
             cluster: Arc::new(layered(&[&settings.client, &settings.admin])),
             permit: self.gate.clone().map_or_else(Permit::default, |gate| Permit::new(gate)),
             is_trial: false,
@@ -163,7 +173,7 @@ impl Order {
         problems
     }
 
-    /// Whether the configuration has its `problems` because it names a file or a secret outside its owner's scope.
+    /// Whether the configuration has its `problems` because it names a file, a secret or a host outside its owner's scope.
     pub fn exceeds_scope(&self, host: &dyn Host, problems: &[Problem]) -> bool {
         if problems.is_empty() || !self.scope.is_confined() || share::check_written(&self.config).is_err() {
             return false;

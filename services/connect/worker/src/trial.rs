@@ -41,6 +41,7 @@ pub async fn try_connector(
         config,
         planned: Properties::new(),
         scope: Scope::Operator,
+        needs_listed_hosts: false,
         gate: None,
         task: 0,
         warnings: Warnings::default(),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{
-    Call, Definition, RegistryError, SubjectVersion, Usage, Version, clear_text_warning,
+    Call, Definition, Registered, RegistryError, SubjectVersion, Usage, Version, encryption_refusal,
 };
 use highwater_formats::transcoder::Transcoder;
 use highwater_formats::{ParsedSchema, SchemaType};
@@ -46,6 +46,10 @@ pub(super) fn message_indexes(schema: &ParsedSchema, choice: &SchemaChoice) -> R
     }
 }
 
+fn check_rules(subject: &str, has_encryption_rules: bool) -> Result<(), Failure> {
+    if has_encryption_rules { Err(Failure::new(422, encryption_refusal(subject))) } else { Ok(()) }
+}
+
 struct Search<'a> {
     registry: Registry<'a>,
     topic: &'a str,
@@ -59,25 +63,25 @@ impl Search<'_> {
         let definition = Definition::new(kind, text.to_owned());
         let transcoder = self.load(definition.clone()).await?;
         let subject = self.subject(self.record_name(transcoder.borrow().schema())?)?;
-        let (id, version) = self.register(&subject, &definition).await.map_err(|error| self.failure(&error))?;
+        let registered = self.register(&subject, &definition).await.map_err(|error| self.failure(&error))?;
+        check_rules(&subject, registered.has_encryption_rules)?;
+
+        let malformed = || self.failure(&RegistryError::Malformed("a registration".to_owned()));
+        let (id, version) = (registered.id, registered.version.ok_or_else(malformed)?);
         Ok((ChosenSchema { kind, subject, id, version }, transcoder))
     }
 
     /// The look-up comes first because it needs fewer permissions, and works in a registry that is read-only.
-    async fn register(&self, subject: &str, definition: &Definition) -> Result<(i32, i32), RegistryError> {
+    async fn register(&self, subject: &str, definition: &Definition) -> Result<Registered, RegistryError> {
         match self.registry.send(Call::look_up(subject, definition, false)).await {
-            Err(error) if error.code().is_some_and(|code| code.status() == 404) => {}
+            Err(error) if error.code().is_some_and(|code| code.status() == 404) => {
+                self.registry.send(Call::register(subject, definition, false)).await
+            }
             found => {
-                let found = found?;
-                self.note_rules(subject, found.definition.has_encryption_rules);
-                return Ok((found.id, found.version));
+                let SubjectVersion { id, version, definition, .. } = found?;
+                Ok(Registered { id, version: Some(version), has_encryption_rules: definition.has_encryption_rules })
             }
         }
-
-        let registered = self.registry.send(Call::register(subject, definition, false)).await?;
-        self.note_rules(subject, registered.has_encryption_rules);
-        let version = registered.version.ok_or_else(|| RegistryError::Malformed("a registration".to_owned()))?;
-        Ok((registered.id, version))
     }
 
     /// An id may belong to any subject that the caller can see, unless the request names a subject or a strategy.
@@ -86,7 +90,7 @@ impl Search<'_> {
         let hint = named.map_or_else(|| format!("{}-{}", self.topic, self.part), str::to_owned);
         let definition = self.registry.definition(SchemaRef::Id(id), &hint).await;
         let definition = definition.map_err(|error| self.failure(&error))?;
-        self.note_rules(&hint, definition.has_encryption_rules);
+        check_rules(&hint, definition.has_encryption_rules)?;
         let kind = definition.schema_type;
         let transcoder = self.load(definition).await?;
 
@@ -104,15 +108,9 @@ impl Search<'_> {
     async fn by_version(&self, version: Version) -> Chosen {
         let call = Call::version(&self.subject(None)?, version, false);
         let SubjectVersion { subject, version, id, definition } = self.send(call).await?;
-        self.note_rules(&subject, definition.has_encryption_rules);
+        check_rules(&subject, definition.has_encryption_rules)?;
         let definition = definition.in_context_of(&subject);
         Ok((ChosenSchema { kind: definition.schema_type, subject, id, version }, self.load(definition).await?))
-    }
-
-    fn note_rules(&self, subject: &str, has_encryption_rules: bool) {
-        if has_encryption_rules {
-            self.registry.proxy.host.warn(clear_text_warning(subject));
-        }
     }
 
     async fn send<R: DeserializeOwned>(&self, call: Call<R>) -> Result<R, Failure> {

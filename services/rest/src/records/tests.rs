@@ -77,10 +77,6 @@ impl Runtime for FixedRegistry {
 }
 
 impl Host for FixedRegistry {
-    fn warn(&self, line: String) {
-        panic!("{line}");
-    }
-
     fn image(&self) -> Arc<Image> {
         unreachable!("records need no metadata")
     }

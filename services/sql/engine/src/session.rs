@@ -12,6 +12,7 @@ mod define;
 #[cfg(test)]
 mod denial_tests;
 mod describe;
+mod encryption_rules;
 mod explain;
 mod handling;
 mod insert;
@@ -22,7 +23,6 @@ mod replace;
 #[cfg(test)]
 mod tests;
 mod transfer;
-mod warnings;
 
 use std::collections::BTreeMap;
 

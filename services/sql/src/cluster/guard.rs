@@ -118,15 +118,15 @@ impl Guard {
             Some(session) => session,
             None => kept.insert(self.connect().await?),
         };
-        round.verdicts = Arc::new(match judge(session, &catalog).await {
+        let verdicts = match judge(session, &catalog).await {
             Ok(verdicts) => verdicts,
             Err(error @ (CheckError::Unavailable(_) | CheckError::Unauthenticated(_))) => return Err(error),
             Err(obstacle @ (CheckError::Unsupported | CheckError::NotPermitted(_))) => {
-                round.obstacle = Some(obstacle);
-                self.unchecked_verdicts(&catalog)
+                self.unchecked_verdicts(&catalog, round.obstacle.insert(obstacle))
             }
-        });
+        };
 
+        round.verdicts = Arc::new(verdicts);
         self.publish(round);
         Ok(())
     }
@@ -143,13 +143,14 @@ impl Guard {
         Ok(session)
     }
 
-    /// Allows every query but those whose owners are known to lack a permission.
-    fn unchecked_verdicts(&self, catalog: &Catalog) -> Verdicts {
+    /// Denies every query if the server may not ask. Brokers that cannot tell leave the known denials.
+    fn unchecked_verdicts(&self, catalog: &Catalog, obstacle: &CheckError) -> Verdicts {
+        let refusal = matches!(obstacle, CheckError::NotPermitted(_)).then(|| obstacle.to_string());
         let last = self.rounds.borrow();
         let mut verdicts = Verdicts::new();
         for (query, _) in owned_queries(catalog) {
             let known = last.verdicts.get(&query.id).filter(|verdict| verdict.query.owner == query.owner);
-            let denial = known.and_then(|verdict| verdict.denial.clone());
+            let denial = refusal.clone().or_else(|| known?.denial.clone());
             verdicts.insert(query.id.clone(), Verdict { query: Arc::clone(query), denial });
         }
         verdicts
@@ -159,6 +160,9 @@ impl Guard {
         let last = self.rounds.send_replace(round.clone());
         if round.obstacle != last.obstacle {
             match &round.obstacle {
+                Some(why @ CheckError::NotPermitted(_)) => {
+                    warn!(self.log, "queries with owners are suspended: {}", why)
+                }
                 Some(why) => warn!(self.log, "a query keeps running when its creator loses a permission: {}", why),
                 None => info!(self.log, "the permissions of the queries' owners are checked again"),
             }
@@ -227,10 +231,14 @@ async fn judge(session: &mut Session, catalog: &Catalog) -> Result<Verdicts, Che
     for (owner, queries) in by_owner {
         let wanted = queries.iter().flat_map(|query| catalog.permissions_of(query)).collect();
         let granted = permissions::granted(session, Some(&owner.principal()), &wanted).await?;
+        let is_deleted = granted.is_empty() && permissions::is_deleted(session, &owner.principal()).await?;
 
         for query in queries {
             let needed = catalog.permissions_of(query);
-            let denial = needed.difference(&granted).next().map(|missing| owner.lacks(missing).message);
+            let denial = needed.difference(&granted).next().map(|missing| match is_deleted {
+                true => format!("its owner {owner} was deleted; transfer it with ALTER QUERY ... OWNER TO"),
+                false => owner.lacks(missing).message,
+            });
             verdicts.insert(query.id.clone(), Verdict { query: Arc::clone(query), denial });
         }
     }

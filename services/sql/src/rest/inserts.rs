@@ -41,7 +41,7 @@ impl Rest {
         let (output, mut relay) = Relay::channel();
         let acks = Acks { output, is_array: wants_array(request), sequence: 0 };
         self.spawn(request, move |server, brokers| {
-            insert(lines, acks, &Session::new(server.settings.clone()), brokers, &server.log)
+            insert(lines, acks, &Session::new(server.settings.clone()), brokers)
         })?;
 
         // Both directions run at once, since a client may wait for an acknowledgement before it sends more.
@@ -65,17 +65,12 @@ impl Rest {
     }
 }
 
-fn insert(mut lines: Lines, mut acks: Acks, session: &Session, platform: &dyn Platform, log: &slog::Logger) {
+fn insert(mut lines: Lines, mut acks: Acks, session: &Session, platform: &dyn Platform) {
     let opened = read_target(&mut lines).and_then(|target| session.inserter(platform, &target));
     let mut inserter = match opened {
         Ok(inserter) => inserter,
         Err(why) => return acks.enqueue(Chunk::Head(error(400, &why.message))),
     };
-
-    // The protocol has no place for them.
-    for warning in inserter.warnings() {
-        slog::warn!(log, "/inserts-stream: {}", warning);
-    }
 
     acks.begin();
     if let Err(why) = write_rows(&mut lines, &mut inserter, &mut acks) {

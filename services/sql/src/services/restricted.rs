@@ -66,6 +66,10 @@ impl Registry for Restricted {
         self.remote.latest(subject)
     }
 
+    fn has_encryption_rules(&self, subject: &str, id: Option<i32>) -> Result<bool, SerdeError> {
+        self.remote.has_encryption_rules(subject, id)
+    }
+
     fn ids(&self, subject: &str) -> Result<Vec<i32>, SerdeError> {
         self.remote.ids(subject)
     }

@@ -10,7 +10,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::new(
         "http.allowed.hosts",
         KeyType::List,
-        "The host names besides localhost that an HTTP listener on loopback accepts in the Host header, such as that \
+        "The host names besides localhost that an HTTP listener accepts in the Host header, such as that \
          of a reverse proxy. The entry * stands for every name without a dot. Highwater's own key.",
     )
     .default("")

@@ -3,7 +3,7 @@ use crate::{BrowserPolicy, Config};
 
 fn start(hosts: &[&str], cors_origins: &[&str]) -> Fixture {
     let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect();
-    let policy = BrowserPolicy { hosts: owned(hosts), cors_origins: owned(cors_origins) };
+    let policy = BrowserPolicy { hosts: owned(hosts), cors_origins: owned(cors_origins), browsers_hosts: None };
     Fixture::start(Config { browsers: Some(policy), ..patient() })
 }
 

@@ -65,7 +65,7 @@ fn an_http2_stream_is_full_duplex_and_notices_a_reset() {
 
 #[test]
 fn a_stream_passes_the_same_checks_as_any_request() {
-    let policy = BrowserPolicy { hosts: Vec::new(), cors_origins: vec!["https://app.test".to_owned()] };
+    let policy = BrowserPolicy { cors_origins: vec!["https://app.test".to_owned()], ..Default::default() };
     let server = Fixture::start(Config { browsers: Some(policy), ..patient() });
     let head = |header: &str| server.send(format!("{QUIET}{header}\r\n\r\n")).head();
     assert_eq!((head("Authorization: none").status, head("Origin: https://other.test").status), (401, 403));

@@ -52,9 +52,9 @@ macro_rules! keys {
         Key::new(
             "reject.encryption.rules",
             Boolean,
-            "Whether a source fails on a schema with encryption rules. Otherwise it writes clear text, with a warning.",
+            "Whether a source fails on a schema with encryption rules. Otherwise it writes clear text.",
         )
-        .default("false"),
+        .default("true"),
         Key::new("basic.auth.credentials.source", Choice(&["URL", "USER_INFO"]), "Where the user and password are.")
             .default("URL")
             .aliases(&["schema.registry.basic.auth.credentials.source"]),

@@ -254,15 +254,15 @@ fn a_null_becomes_its_default_only_on_request() {
 }
 
 #[test]
-fn encryption_rules_fail_the_task_only_if_they_are_to_be_rejected() {
+fn encryption_rules_fail_the_task_unless_clear_text_is_allowed() {
     let schema = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"}]}"#;
     let manual = ("auto.register.schemas", "false");
     let choices =
         [vec![], vec![manual], vec![manual, ("use.latest.version", "true")], vec![manual, ("use.schema.id", "7")]];
-    let reject = Some(("reject.encryption.rules", "true"));
+    let allow = Some(("reject.encryption.rules", "false"));
 
     for (rule, key, expected) in
-        [("ENCRYPT", reject, Some(ErrorKind::Config)), ("ENCRYPT", None, None), ("CEL", reject, None)]
+        [("ENCRYPT", None, Some(ErrorKind::Config)), ("ENCRYPT", allow, None), ("CEL", None, None)]
     {
         let rules = json!({"domainRules": [{"type": rule}]});
         let body = json!({"subject": "s", "version": 1, "id": 7, "schema": schema, "ruleSet": rules}).to_string();
@@ -287,7 +287,7 @@ fn encryption_rules_are_rejected_although_an_earlier_version_lacks_them() {
         })
         .await;
 
-        let error = avro(&server, &[("reject.encryption.rules", "true")]).encode("t", &order()).await.unwrap_err();
+        let error = avro(&server, &[]).encode("t", &order()).await.unwrap_err();
         assert!(error.cause.contains("has encryption rules"), "{}", error.cause);
     });
 }

@@ -75,7 +75,7 @@ impl Supervisor {
         };
 
         let (gate, questions) = Gate::new(scope.is_confined());
-        let order = Order { gate: Some(Arc::new(gate)), ..order.within(&scope) };
+        let order = Order { gate: Some(Arc::new(gate)), ..order.within(&scope, ownership) };
         let guard = Guard { node, ownership, scope, questions, held: BTreeSet::new(), confirmed_at };
 
         let halt = Notify::new();
@@ -96,8 +96,8 @@ impl Supervisor {
         let host = &*self.node.host;
         let (subject, reason, missing) = match lapse {
             Lapse::Outdated => return,
-            Lapse::Denied(Denial { user, need }) => {
-                let denial = Denial { user, need: order.secrets(host).conceal(need) };
+            Lapse::Denied(denial) => {
+                let denial = Denial { need: order.secrets(host).conceal(denial.need), ..denial };
                 host.audit_pause(&self.job.connector, &denial);
                 let reason = if denial.user == ownership.owner {
                     format!("{denial}. It resumes once that is granted.")

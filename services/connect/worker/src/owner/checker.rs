@@ -89,7 +89,8 @@ impl Checker {
         for user in ownership.users() {
             let verdicts = self.verdicts(user, needs).await?;
             if let Some(index) = verdicts.iter().position(|is_met| !is_met) {
-                return Ok(Some(Denial { user: user.clone(), need: needs[index].clone() }));
+                let is_deleted = self.call(admin::acls::check(Some(user), [])).await?.is_deleted;
+                return Ok(Some(Denial { user: user.clone(), need: needs[index].clone(), is_deleted }));
             }
         }
         Ok(None)

@@ -139,7 +139,7 @@ impl Worker {
     /// The order, limited to the scope that these users have now.
     pub(super) async fn scoped(&self, order: Order, ownership: Option<&Ownership>) -> Result<Order, Error> {
         let Some(ownership) = ownership else { return Ok(order) };
-        Ok(order.within(&self.0.request_checker.scope(ownership).await.map_err(unverified)?))
+        Ok(order.within(&self.0.request_checker.scope(ownership).await.map_err(unverified)?, ownership))
     }
 }
 

@@ -7,6 +7,7 @@ use highwater_formats::avro::FieldAliases;
 use highwater_formats::connect::{self, Decoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::model::Schema;
+use highwater_formats::registry_client::encryption_refusal;
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::Value;
@@ -55,6 +56,8 @@ pub(super) struct Schemas {
     subject: String,
     registry: Arc<dyn Registry>,
     writer: OnceLock<Writer>,
+    /// Set once the schema is known to ask for no encryption.
+    is_clear: OnceLock<()>,
     /// See [`encode_null`](Self::encode_null).
     null: OnceLock<Vec<u8>>,
     readers: Cache<WrittenWith, Reader>,
@@ -90,6 +93,7 @@ impl Schemas {
             subject,
             registry: Arc::clone(registry),
             writer: OnceLock::new(),
+            is_clear: OnceLock::new(),
             null: OnceLock::new(),
             readers: Cache::default(),
             logical_types: Cache::default(),
@@ -137,6 +141,9 @@ impl Schemas {
 
     pub fn encode(&self, value: Value, out: &mut Vec<u8>) -> Result<()> {
         let Writer { prefix, view, encoding } = self.writer()?;
+        if self.is_clear.get().is_none() {
+            self.check_rules()?;
+        }
         out.extend(prefix);
         encoding.encode(&values::write(value, &self.written, view, view.root())?, out).map_err(SerdeError::new)
     }
@@ -156,6 +163,16 @@ impl Schemas {
 
     pub fn register(&self) -> Result<()> {
         self.writer().map(drop)
+    }
+
+    /// The error is transient, so that a query waits and skips no record.
+    fn check_rules(&self) -> Result<()> {
+        let is_registered = self.format.encoding.language().is_some();
+        if is_registered && self.registry.has_encryption_rules(&self.subject, self.format.schema_id)? {
+            return Err(SerdeError::transient(encryption_refusal(&self.subject)));
+        }
+        _ = self.is_clear.set(());
+        Ok(())
     }
 
     fn fetch(&self, schema: SchemaRef) -> Result<ParsedSchema> {

@@ -78,11 +78,6 @@ pub(super) fn run(context: StatementContext<'_>, statement: &Statement) -> Resul
         }
         audit::record_queries(platform, statement, &catalog, &definition.changes);
 
-        for change in &definition.changes {
-            if let Change::PutSource(source) = change {
-                definition.warnings.extend(super::warnings::of_encryption_rules(platform, [source]));
-            }
-        }
         if let Some(source) = &definition.deleted {
             platform.delete_topic(&source.topic)?;
             definition.warnings.extend(delete_subjects(platform, source));
@@ -95,6 +90,9 @@ pub(super) fn run(context: StatementContext<'_>, statement: &Statement) -> Resul
 /// The schemas come first, since a registry cannot be asked beforehand whether it permits them.
 fn prepare(platform: &dyn Platform, definition: &Definition) -> Result<()> {
     platform.check_catalog()?;
+    if let [.., Change::PutSource(sink), Change::PutQuery(_)] = &definition.changes[..] {
+        super::encryption_rules::check(platform, sink)?;
+    }
     if let Some(writer) = &definition.writer {
         writer.register()?;
     }

@@ -180,9 +180,6 @@ impl<'a> Describer<'a> {
             }
         }
 
-        let sinks = self.catalog.queries.values().filter_map(|query| self.catalog.sources.get(&query.sink));
-        warnings.extend(super::warnings::of_encryption_rules(self.platform, sinks.map(AsRef::as_ref)));
-
         let has_owners = self.shows_owners();
         Entity::new("queries", json!({"queries": rows, "hasOwners": has_owners})).with_warnings(warnings)
     }

@@ -1,17 +1,13 @@
-//! Warnings about a new source or query, from the schemas that its topics already have.
+//! Refuses a statement that would write fields in clear text which their schema wants encrypted.
 
-use highwater_formats::registry_client::clear_text_warning;
+use highwater_formats::registry_client::encryption_refusal;
 
 use crate::source::Part;
-use crate::{Platform, Source};
+use crate::{Error, Platform, Result, Source};
 
-/// A warning for each schema of these sinks that has encryption rules. A registry that fails is not asked again.
-pub(super) fn of_encryption_rules<'a>(
-    platform: &dyn Platform,
-    sinks: impl IntoIterator<Item = &'a Source>,
-) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (sink, part) in sinks.into_iter().flat_map(|sink| [(sink, Part::Key), (sink, Part::Value)]) {
+/// If the registry fails, the writer's own check decides later.
+pub(super) fn check(platform: &dyn Platform, sink: &Source) -> Result<()> {
+    for part in [Part::Key, Part::Value] {
         let format = sink.format(part);
         if format.encoding.without_envelope().language().is_none() {
             continue;
@@ -19,10 +15,10 @@ pub(super) fn of_encryption_rules<'a>(
 
         let subject = sink.subject(part);
         match platform.services().registry.has_encryption_rules(&subject, format.schema_id) {
-            Ok(true) => warnings.push(clear_text_warning(&subject)),
+            Ok(true) => return Err(Error::new(encryption_refusal(&subject))),
             Ok(false) => {}
             Err(_) => break,
         }
     }
-    warnings
+    Ok(())
 }

@@ -62,6 +62,7 @@ impl<'a> Inserter<'a> {
     fn new(platform: &'a dyn Platform, source: &Source) -> Result<Self> {
         // The brokers would deny the records too, but only after encoding has registered their schema.
         platform.authorize(&source.topic, Access::Write)?;
+        super::encryption_rules::check(platform, source)?;
 
         let mut columns = source.columns_in(&Role::Key);
         columns.extend(source.columns_in(&Role::Value));
@@ -70,11 +71,6 @@ impl<'a> Inserter<'a> {
         let writer = Writer::new(source, &platform.services().registry)?;
         let partitions = partition_count(platform, &source.topic)?;
         Ok(Self { platform, source: source.clone(), writer, partitions, producers: None, columns, pending: Vec::new() })
-    }
-
-    /// What the writer of these rows should know.
-    pub fn warnings(&self) -> Vec<String> {
-        super::warnings::of_encryption_rules(self.platform, [&self.source])
     }
 
     /// Adds a row that is a JSON object.
@@ -186,7 +182,7 @@ pub(super) fn insert_values<'a>(
 
     inserter.flush()?;
 
-    Ok(Entity::inserted(rows.len()).with_warnings(inserter.warnings()))
+    Ok(Entity::inserted(rows.len()))
 }
 
 /// A number may be rounded to a decimal, and a struct may lack fields.
