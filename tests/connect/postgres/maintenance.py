@@ -116,6 +116,26 @@ def an_unrecognized_copy_stops_the_task(it: Capture) -> None:
     expect_hidden(it, "public.people")
 
 
+def a_migration_or_a_reset_publishes_no_namesake(it: Capture) -> None:
+    """A backfilled column was published, and so were a table with a similar name and, after a reset, any copy."""
+    it.sql(f"{USERS}; CREATE TABLE shop (id int PRIMARY KEY, pin text)")
+    it.start(KEYS)
+    it.expect("users", [("r", 1)])
+    it.sql("CREATE TABLE workshop AS SELECT pin FROM users")
+    it.expect_failure("public.workshop.pin may be a copy")
+
+    it.start({"column.exclude.list": "public.users.pin,public.workshop.pin"})
+    expect_hidden(it, "public.workshop")
+    it.sql("ALTER TABLE users ADD pin_new text; UPDATE users SET pin_new = pin")
+    it.expect_failure("public.users.pin_new may be a copy")
+
+    it.stop()
+    it.worker.call("DELETE", "/connectors/db/offsets")
+    it.resume()
+    it.expect_failure("public.users.pin_new may be a copy")
+    expect_hidden(it, "public.users")
+
+
 def a_reset_does_not_publish_the_column_of_a_copy(it: Capture) -> None:
     it.sql(USERS)
     it.start(KEYS)
@@ -229,5 +249,6 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_schema_that_returns_to_the_publication_is_repaired, a_restore_of_the_whole_database_is_repaired,
           a_prepared_slot_allows_excluding_a_future_column,
           the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_stops_the_task,
-          a_reset_does_not_publish_the_column_of_a_copy,
+          a_migration_or_a_reset_publishes_no_namesake, a_reset_does_not_publish_the_column_of_a_copy,
+         
           a_filter_that_backtracks_too_much_publishes_nothing]

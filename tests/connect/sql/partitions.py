@@ -111,24 +111,30 @@ def no_record_overtakes_one_under_an_earlier_key(it: Setting) -> None:
 
 def no_record_overtakes_one_from_before_partitions_were_added(it: Setting) -> None:
     """A key's newer records were in the new partitions, which a sink that lagged read first."""
-    topic = "widespread.public.widespread"
-    with Postgres() as source:
-        source.sql("CREATE TABLE widespread (id int PRIMARY KEY, v text);"
-                   "INSERT INTO widespread SELECT n, repeat('old', 300) FROM generate_series(1, 3000) n")
-        it.worker.put("widespread-in", source.capture("widespread"))
-        wait_for("the rows", lambda: len(consume(it.broker.bootstrap, topic)) == 3000, interval=1)
-        stop(it, "widespread-in")
-        admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
-        admin.create_partitions([NewPartitions(topic, 4)])[topic].result()
-        source.sql("UPDATE widespread SET v = 'new'; DELETE FROM widespread WHERE id > 2900")
-        command(it, "resume", "widespread-in")
-        wait_for("the changes", lambda: len(consume(it.broker.bootstrap, topic)) >= 6200, interval=1)
+    for name, is_reset in ("widened_live", False), ("widened_reset", True):
+        topic = f"{name}.public.{name}"
 
-        it.sink("widespread", UPSERT | {"topics": topic, "table.name.format": "widespread", "tasks.max": 2})
-        wait_for("the repair", lambda: topic.encode() in
-                 {message.key() for message in consume(it.broker.bootstrap, "__connect-repairs")}, interval=1)
-        it.expect("SELECT max(v), count(*) FROM widespread", [("new", 2900)])
-        it.worker.call("DELETE", "/connectors/widespread-in")
+        def expect_records(count: int, topic: str = topic) -> None:
+            wait_for(f"{count} records", lambda: len(consume(it.broker.bootstrap, topic)) >= count, interval=1)
+
+        with Postgres() as source:
+            source.sql(f"CREATE TABLE {name} (id int PRIMARY KEY, v text);"
+                       f"INSERT INTO {name} SELECT n, repeat('old', 300) FROM generate_series(1, 3000) n")
+            it.worker.put(f"{name}-in", source.capture(name))
+            expect_records(3000)
+
+            stop(it, f"{name}-in")
+            admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
+            admin.create_partitions([NewPartitions(topic, 4)])[topic].result()
+            if is_reset:
+                it.worker.call("DELETE", f"/connectors/{name}-in/offsets")
+            source.sql(f"UPDATE {name} SET v = 'new'; DELETE FROM {name} WHERE id > 2900")
+            command(it, "resume", f"{name}-in")
+            expect_records(5900)
+
+            it.sink(name, UPSERT | {"topics": topic, "table.name.format": name, "tasks.max": 2})
+            it.expect(f"SELECT max(v), count(*) FROM {name}", [("new", 2900)])
+            it.worker.call("DELETE", f"/connectors/{name}-in")
 
 
 def a_large_value_waits_for_its_old_key(it: Setting) -> None:

@@ -111,7 +111,7 @@ impl<'de> Deserialize<'de> for Ownership {
 impl fmt::Display for Denial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_deleted {
-            return write!(f, "{} does not exist; name another owner with `highwater connect transfer`", self.user);
+            return write!(f, "{} does not exist, so the connector needs a transfer to another user", self.user);
         }
         write!(f, "{} lacks the permission {}", self.user, self.need)
     }

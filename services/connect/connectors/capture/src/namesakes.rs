@@ -4,7 +4,8 @@
 //! No log says where a table's rows come from, so it may be in a copy that the connector has not recognized. Unrelated
 //! tables share names too, so the operator decides.
 //!
-//! * The namesakes that exist at the first start are *accepted*, and so are those in later tables of their kind.
+//! * The namesakes that exist at the first start are *accepted*, and so are those in later tables of their kind. After a
+//!   reset of the offsets none is, since the task may have stopped at one.
 //! * A column that is left out only for its origin is *withheld*. A reset of the offsets would forget that origin.
 //! * Each of both has an offset.
 
@@ -24,6 +25,9 @@ const ACCEPTED: Fields = ["published_by", "published_column"];
 const WITHHELD: Fields = ["withheld_by", "withheld_column"];
 /// The field of the partition whose offset says that the existing namesakes are accepted.
 const SURVEYED: &str = "surveyed_by";
+
+/// The endings by which people and migration tools name another version of a table or a column.
+const VERSION_SUFFIXES: [&str; 8] = ["_new", "_old", "_tmp", "_copy", "_bak", "_backup", "_gho", "_v"];
 
 /// The namesakes that a connector knows.
 pub struct Namesakes {
@@ -94,8 +98,10 @@ impl Namesakes {
     pub fn check_reset(common: &Common, offsets: &[SourceOffset]) -> Result<()> {
         let deleted = offsets.iter().filter(|altered| altered.offset.is_none());
         let mut withheld = deleted.filter_map(|altered| column_of(&altered.partition, WITHHELD));
-        let Some(column) = withheld.find(|column| common.columns.allows(column) && !is_published(common, column))
-        else {
+        // The column of a migration's table may be gone, and would otherwise stop the next task as a namesake.
+        let is_lost =
+            |column: &String| [column, &without_variant(column)].iter().all(|name| common.columns.allows(name));
+        let Some(column) = withheld.find(|column| is_lost(column) && !is_published(common, column)) else {
             return Ok(());
         };
         Err(Error::config(format_args!("a reset would publish {column}, which has the values of an excluded column"))
@@ -107,13 +113,14 @@ impl Namesakes {
         &self,
         common: &Common,
         tables: impl Iterator<Item = (String, Vec<&'a str>)>,
+        was_reset: bool,
         excluded: &ExcludedNames,
     ) {
         if !common.config.is_set("column.exclude.list") || self.known.borrow().is_surveyed {
             return;
         }
 
-        for (table, columns) in tables {
+        for (table, columns) in tables.filter(|_| !was_reset) {
             for (column, _) in self.find(&table, &columns, &columns, excluded) {
                 if common.columns.allows(&column) && !self.known.borrow().accepted.contains_key(&column) {
                     self.accept(column, false);
@@ -137,6 +144,7 @@ impl Namesakes {
         table: &str,
         columns: &[&str],
         published: &[&str],
+        key: &[&str],
         excluded: &ExcludedNames,
     ) -> Result<()> {
         for name in published {
@@ -158,8 +166,12 @@ impl Namesakes {
                 self.warnings.raise_lasting(WarningKind::Other, &format!("published {column}"), message);
                 self.accept(column, true);
             } else if !self.has_accepted_sibling(&column, &origin) {
+                let remedy = match key.iter().any(|name| column == format!("{table}.{name}")) {
+                    true => "If it is, exclude its table, since keys have all their columns",
+                    false => "If it is, add it to column.exclude.list",
+                };
                 return Err(Error::config(format_args!("the {problem}"))
-                    .with_remedy("If it is, add it to column.exclude.list, and otherwise to column.publish.list."));
+                    .with_remedy(format_args!("{remedy}. Otherwise add it to column.publish.list.")));
             }
         }
         Ok(())
@@ -197,22 +209,18 @@ impl Namesakes {
         let substitutes = excluded.substitutes(table, &columns.iter().map(|name| name.to_lowercase()).collect());
         let known = [&excluded.origins, &self.listed.origins, &substitutes];
         let namesake = |name: &&str| {
-            let origin = known.iter().find_map(|origins| origins.get(&name.to_lowercase()))?;
+            let lower = name.to_lowercase();
+            let origin = known.iter().find_map(|origins| origins.get(&lower).or(origins.get(stem(&lower))))?;
             Some((format!("{table}.{name}"), origin.clone()))
         };
         candidates.iter().filter_map(namesake).collect()
     }
 
-    /// Whether the column is accepted in another partition, shard or version of its table.
+    /// Whether the column is accepted in another partition, tenant or version of its table.
     fn has_accepted_sibling(&self, column: &str, origin: &str) -> bool {
-        let are_siblings = |other: &str| {
-            let without_digits = |table: &str| table.replace(|symbol: char| symbol.is_ascii_digit(), "");
-            let pair = column.rsplit_once('.').zip(other.rsplit_once('.'));
-            pair.is_some_and(|((table, name), (other_table, other_name))| {
-                name == other_name && have_related_names(&without_digits(table), &without_digits(other_table))
-            })
-        };
-        !are_siblings(origin) && self.known.borrow().accepted.keys().any(|accepted| are_siblings(accepted))
+        let own = without_variant(column);
+        let is_sibling = |other: &str| without_namespace(&without_variant(other)) == without_namespace(&own);
+        !is_sibling(origin) && self.known.borrow().accepted.keys().any(|accepted| is_sibling(accepted))
     }
 
     fn accept(&self, column: String, has_warned: bool) {
@@ -278,7 +286,25 @@ impl Original {
 }
 
 fn is_published(common: &Common, column: &str) -> bool {
-    common.published_columns.iter().any(|pattern| pattern.selects(column))
+    common.published_columns.iter().any(|pattern| pattern.selects(column) || pattern.selects(&without_variant(column)))
+}
+
+/// A name without what marks a partition or a version, as in `orders_2027_01` and `_orders_gho`.
+fn stem(name: &str) -> &str {
+    let name = name.trim_start_matches('_').trim_end_matches(|symbol: char| symbol.is_ascii_digit() || symbol == '_');
+    VERSION_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
+}
+
+/// A qualified column with the [`stem`] of its table.
+fn without_variant(column: &str) -> String {
+    match column.splitn(3, '.').collect::<Vec<_>>()[..] {
+        [namespace, table, name] => format!("{namespace}.{}.{name}", stem(table)),
+        _ => column.to_owned(),
+    }
+}
+
+fn without_namespace(name: &str) -> &str {
+    name.split_once('.').map_or(name, |(_, rest)| rest)
 }
 
 fn flag(name: &str, value: bool) -> Object {
@@ -291,7 +317,7 @@ fn column_of(partition: &SourcePartition, [_, field]: Fields) -> Option<String> 
 
 /// Whether one table's name, without its namespace, contains the other's.
 fn have_related_names(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(|name| name.split_once('.').map_or(name, |(_, table)| table));
+    let [one, other] = [one, other].map(without_namespace);
     one.contains(other) || other.contains(one)
 }
 

@@ -135,8 +135,9 @@ impl Table {
         // The server fills a generated key itself.
         let published: Vec<_> =
             self.value_columns.iter().map(|index| columns[*index]).filter(|name| *name != ROW_ID).collect();
+        let key: Vec<_> = self.key_columns.iter().map(|index| columns[*index]).collect();
         let common = &shared.settings.common;
-        shared.namesakes.check(common, &self.qualified_name, &columns, &published, &shared.excluded_names)
+        shared.namesakes.check(common, &self.qualified_name, &columns, &published, &key, &shared.excluded_names)
     }
 
     fn check_field_names(&self, common: &Common) -> Result<()> {

@@ -59,9 +59,10 @@ impl Capture {
         let captured = shared.history.catalog().tables().filter(|(name, _)| shared.settings.captures(name));
         let tables = captured
             .map(|(name, table)| (name.to_string(), table.columns.iter().map(|column| column.name.as_str()).collect()));
-        shared.namesakes.survey(&shared.settings.common, tables, &shared.excluded_names);
+        let was_reset = stored.is_none() && shared.incremental.was_reset();
+        shared.namesakes.survey(&shared.settings.common, tables, was_reset, &shared.excluded_names);
 
-        if stored.is_none() && shared.incremental.was_reset() {
+        if was_reset {
             let tables = shared.history.unread().iter().map(ToString::to_string).collect();
             shared.incremental.begin_rereading(tables);
         }

@@ -162,8 +162,9 @@ impl Table {
 
         let columns: Vec<_> = layout.relation.columns.iter().map(|column| column.name.as_str()).collect();
         let published: Vec<_> = self.value.iter().map(|column| columns[column.index]).collect();
+        let key: Vec<_> = self.key.iter().map(|column| columns[column.index]).collect();
         let namesake =
-            shared.namesakes.check(common, &self.name(), &columns, &published, &shared.history.excluded_names);
+            shared.namesakes.check(common, &self.name(), &columns, &published, &key, &shared.history.excluded_names);
         self.objection = namesake.and(common.check_field_names(self.name(), published.into_iter())).err();
         self.report_omitted(&omitted);
     }

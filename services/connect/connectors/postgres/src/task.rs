@@ -120,11 +120,16 @@ impl Capture {
 
         // Without a stream there is no history of tables, and none is newer than the snapshot.
         if shared.streams() {
-            let Shared { history, settings, namesakes, .. } = &shared;
+            let Shared { history, settings, namesakes, incremental, .. } = &shared;
             let tables = history
                 .shapes()
                 .map(|shape| (shape.qualified_name(), shape.streamed().map(|column| column.name.as_str()).collect()));
-            namesakes.survey(&settings.common, tables, &history.excluded_names);
+            namesakes.survey(
+                &settings.common,
+                tables,
+                stored.is_none() && incremental.was_reset(),
+                &history.excluded_names,
+            );
         }
 
         if stored.is_none() && offset.snapshot.is_some() && shared.incremental.was_reset() {

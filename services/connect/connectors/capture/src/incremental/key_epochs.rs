@@ -20,12 +20,16 @@ use crate::now_ns;
 /// The field of the source partition that has a topic's key. It sorts behind `server`, since scripts expect the position
 /// in the log as a connector's first offset.
 const PARTITION_FIELD: &str = "topic_key";
+/// Takes the place of a topic in the offset with the epoch in which all others start.
+const ALL_TOPICS: &str = "*";
 
 /// The key of each captured topic.
 pub(super) struct KeyEpochs {
     topics: BTreeMap<Arc<str>, TopicKey>,
     /// The worker's reports that are not followed yet.
     partition_changes: BTreeMap<Arc<str>, u64>,
+    /// The offset of [`ALL_TOPICS`], until it is in a batch.
+    unstored: Option<SourceOffset>,
 }
 
 #[derive(Default)]
@@ -48,6 +52,7 @@ impl<W> Incremental<W> {
     /// offsets that must be committed with the batch. Call it before [`Self::take_offset`].
     pub fn follow_keys(&mut self, records: &mut [Record]) -> Vec<SourceOffset> {
         let mut offsets = self.follow_partitions();
+        offsets.extend(self.key_epochs.unstored.take());
         let mut rekeyed = Vec::new();
         let mut begins = self.steps.iter().filter(|step| step.end.is_none()).peekable();
         for (position, record) in records.iter_mut().enumerate() {
@@ -56,7 +61,7 @@ impl<W> Incremental<W> {
             }
             let Some(table) = self.shared_topics.only_table(&record.topic) else { continue };
 
-            let key = self.key_epochs.topics.entry(Arc::clone(&record.topic)).or_default();
+            let key = self.key_epochs.of(&record.topic);
             let epoch_before = key.epoch;
             if let Some(schema) = record.key.schema.as_ref().filter(|_| !record.key.is_null()) {
                 let is_covered = std::mem::take(&mut key.follows_begin);
@@ -95,7 +100,7 @@ impl<W> Incremental<W> {
             };
 
             let is_copied = self.is_announced(&table);
-            let key = self.key_epochs.topics.entry(Arc::clone(&topic)).or_default();
+            let key = self.key_epochs.of(&topic);
             if is_copied && key.partition_changes != changes {
                 key.partition_changes = changes;
                 key.begin_epoch();
@@ -116,11 +121,23 @@ impl KeyEpochs {
             let partition_changes = offset.get("partition_changes").and_then(|count| count.as_u64()).unwrap_or(0);
             Some((topic, TopicKey { digest, partition_changes, epoch, ..TopicKey::default() }))
         });
-        Self { topics: stored.collect(), partition_changes: BTreeMap::new() }
+        Self { topics: stored.collect(), partition_changes: BTreeMap::new(), unstored: None }
+    }
+
+    /// A reset of the offsets has forgotten the keys, partitions and epochs of the earlier records.
+    pub(super) fn begin_after_reset(&mut self) {
+        let all = self.of(&Arc::from(ALL_TOPICS));
+        all.begin_epoch();
+        self.unstored = Some(all.offset(ALL_TOPICS));
     }
 
     fn note_begin(&mut self, begin: &Step) {
-        self.topics.entry(Arc::clone(&begin.topic)).or_default().follows_begin = true;
+        self.of(&begin.topic).follows_begin = true;
+    }
+
+    fn of(&mut self, topic: &Arc<str>) -> &mut TopicKey {
+        let epoch = self.topics.get(ALL_TOPICS).map_or(0, |all| all.epoch);
+        self.topics.entry(Arc::clone(topic)).or_insert_with(|| TopicKey { epoch, ..TopicKey::default() })
     }
 }
 

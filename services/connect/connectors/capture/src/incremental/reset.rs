@@ -18,6 +18,7 @@ impl<W> Incremental<W> {
 
     /// Begins the repairs, before the first batch. `tables` are those that the snapshot reads.
     pub fn begin_rereading(&mut self, mut tables: Vec<String>) {
+        self.key_epochs.begin_after_reset();
         tables.retain(|table| self.is_announced(table) && !self.policy.excludes(table));
         if tables.len() > DUE_MAX {
             return self.note_lost_changes("the offsets were reset");

@@ -125,7 +125,9 @@ impl Failures {
             if is_needed && !is_overwritten(entries, position) {
                 let error = error.with_remedy(match is_foreign_key {
                     true => "If the source enforces this foreign key, set foreign.key.checks=false.",
-                    false => "If a row that the source no longer has is in the way, delete it from the copy.",
+                    false => {
+                        "If the source has this index too, delete the outdated row that has the value from the copy."
+                    }
                 });
                 self.violations.push(Violation { position, error, is_foreign_key });
                 self.defer(entries, position);
