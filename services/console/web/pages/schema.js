@@ -1,6 +1,6 @@
 // The registry's subjects, their versions, and the compatibility of a new one.
 
-import { ApiError, forward, messageOf, path } from "../api.js";
+import { ApiError, forward, path } from "../api.js";
 import { confirm, dialog } from "../dialog.js";
 import { diff } from "../diff.js";
 import { h } from "../dom.js";
@@ -335,22 +335,10 @@ function levelDialog(view, subject, level) {
  * @param {string} subject
  */
 async function restoreDefaultLevel(subject) {
-  const target = path`/config/${subject}`;
-  const own = await forward("registry", "GET", target).catch((error) => {
-    if (error instanceof ApiError && error.status === 404) return undefined;
-    throw error;
+  await forward("registry", "DELETE", path`/config/${subject}?levelOnly=true`).catch((error) => {
+    // A subject without settings has the default level already.
+    if (!(error instanceof ApiError && error.status === 404)) throw error;
   });
-
-  // The registry removes only the whole configuration, which may also have an alias or rules.
-  const others = Object.entries(own ?? {}).filter(([key]) => key !== "compatibilityLevel");
-  if (own) await forward("registry", "DELETE", target);
-  if (others.length > 0) {
-    const kept = Object.fromEntries(others);
-    await forward("registry", "PUT", target, kept).catch((error) => {
-      const remedy = `To restore them, send this to PUT ${target}: ${JSON.stringify(kept)}`;
-      throw new Error(`The subject's other settings were removed too. ${messageOf(error)} ${remedy}`);
-    });
-  }
   return `${subject} has the default level.`;
 }
 

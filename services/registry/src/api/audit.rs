@@ -76,7 +76,9 @@ impl Attempt {
 
 fn arguments(call: &Call) -> Vec<String> {
     let mut arguments = Vec::from_iter(call.arguments.text("version").map(|version| format!("version={version}")));
-    arguments.extend(["permanent", "force"].into_iter().filter(|flag| call.arguments.flag(flag)).map(str::to_owned));
+    arguments.extend(
+        ["permanent", "force", "levelOnly"].into_iter().filter(|flag| call.arguments.flag(flag)).map(str::to_owned),
+    );
 
     match &call.body {
         Body::Mode(mode) => arguments.push(format!("mode={}", mode.name())),

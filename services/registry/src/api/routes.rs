@@ -98,7 +98,8 @@ routes! {
     GetConfig needs Describe: Get "/config/{subject}" [SCOPE, DEFAULT_TO_GLOBAL]
         => ok("Config"), "Returns the configuration of a subject or context.";
     SetConfig needs AlterConfigs: Put "/config/{subject}" [SCOPE] <- "Config" => ok("Config"), "Sets the given fields.";
-    DeleteConfig needs AlterConfigs: Delete "/config/{subject}" [SCOPE] => ok("Config"), "Removes the configuration.";
+    DeleteConfig needs AlterConfigs: Delete "/config/{subject}" [SCOPE, LEVEL_ONLY]
+        => ok("Config"), "Removes the configuration.";
 
     GetGlobalMode needs Describe: Get "/mode" [] => ok("Mode"), "Returns the registry's mode.";
     SetGlobalMode needs AlterConfigs: Put "/mode" [FORCE] <- "Mode" => ok("Mode"), "Sets the mode.";
@@ -170,4 +171,5 @@ const NORMALIZE: Parameter = Parameter::new("normalize", Boolean, "Treats all sp
 const PERMANENT: Parameter = Parameter::new("permanent", Boolean, "Removes what is already soft-deleted.");
 const VERBOSE: Parameter = Parameter::new("verbose", Boolean, "Adds the reasons.");
 const DEFAULT_TO_GLOBAL: Parameter = Parameter::new("defaultToGlobal", Boolean, "Includes what is inherited.");
+const LEVEL_ONLY: Parameter = Parameter::new("levelOnly", Boolean, "Keeps all but the compatibility level.");
 const FORCE: Parameter = Parameter::new("force", Boolean, "Allows IMPORT although there are subjects.");

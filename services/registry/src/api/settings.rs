@@ -54,8 +54,13 @@ impl Handler<'_> {
     pub(super) fn delete_config(self, changes: &mut Changes<'_>) -> Outcome {
         let scope = self.named_subject();
         self.check_writable(&scope)?;
-        if self.state.config(&scope).is_some() {
-            changes.remove(&Key::Config(scope));
+        if let Some(old) = self.state.config(&scope) {
+            let rest = Config { compatibility_level: None, ..old.clone() };
+            if self.flag("levelOnly") && rest != Config::default() {
+                changes.put(Record::Config(scope, rest));
+            } else {
+                changes.remove(&Key::Config(scope));
+            }
         } else if !self.asks_for_inherited() {
             return Err(Failure::no_subject(&scope));
         }
