@@ -22,12 +22,15 @@ pub enum Flaw {
     /// A name begins or ends with white space, or has a control character.
     #[error("a name begins or ends with white space, or has a control character")]
     Invisible,
-    /// A user's name ends with `*`.
+    /// A user's name has a `*`.
     #[error("* is no wildcard within a user's name")]
     WildcardInUser,
-    /// A resource's name ends with `*`, or its prefix does.
+    /// A resource's name or prefix has a `*`.
     #[error("* is a wildcard only as a whole literal name; use a prefix without it")]
     WildcardInName,
+    /// A client id has a `*`.
+    #[error("* is no wildcard in a client id")]
+    WildcardInClientId,
     /// No topic can have the name.
     #[error("topic names have only ASCII letters, digits, '.', '_' and '-'")]
     TopicName,
@@ -64,8 +67,14 @@ impl Flaw {
         } else if has_invisible(name) {
             Some(Self::Invisible)
         } else {
-            (name.ends_with(WILDCARD) && !is_subject).then_some(Self::WildcardInUser)
+            (name.contains(WILDCARD) && !is_subject).then_some(Self::WildcardInUser)
         }
+    }
+
+    /// What is wrong with the client id of a quota, if anything.
+    pub fn of_client_id(id: &str) -> Option<Self> {
+        let invisible = has_invisible(id).then_some(Self::Invisible);
+        invisible.or(id.contains(WILDCARD).then_some(Self::WildcardInClientId))
     }
 
     fn of_resource(acl: &Acl) -> Option<Self> {
@@ -75,9 +84,10 @@ impl Flaw {
         }
 
         let resource = Resource { kind: acl.resource_type, name };
-        let is_topic = resource.kind == ResourceType::Topic && reserved::prefix_of(resource).is_none();
+        let is_reserved = reserved::prefix_of(resource).is_some() || name.starts_with(reserved::SERVICE);
+        let is_topic = resource.kind == ResourceType::Topic && !is_reserved;
         let is_in_topic_names = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        if name.ends_with(WILDCARD) {
+        if name.contains(WILDCARD) {
             Some(Self::WildcardInName)
         } else if has_invisible(name) {
             Some(Self::Invisible)
@@ -132,6 +142,7 @@ mod tests {
             (about("User:"), Flaw::NoUser),
             (about("User: anna"), Flaw::Invisible),
             (about("User:User:anna"), Flaw::TypeInName),
+            (about("User:*-dev"), Flaw::WildcardInUser),
             (about("User:shop-*"), Flaw::WildcardInUser),
             (Acl { host: "localhost".into(), ..denial() }, Flaw::Host),
             (on_group, Flaw::Operation(Operation::Write, ResourceType::Group)),
@@ -146,6 +157,7 @@ mod tests {
             denial(),
             Acl { name: "*".into(), principal: "User:*".into(), host: "10.0.0.0/8".into(), ..denial() },
             Acl { name: "connector:".into(), pattern_type: PatternType::Prefixed, ..denial() },
+            Acl { name: "service:connect:1:8083:a.test,b.test".into(), ..denial() },
             Acl { name: "query:Größe 2".into(), ..denial() },
             Acl { principal: "User:O=Shop, CN=*".into(), ..denial() },
             Acl { resource_type: ResourceType::Group, name: "a b/c".into(), operation: Operation::All, ..denial() },

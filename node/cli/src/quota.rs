@@ -71,7 +71,8 @@ pub async fn run(command: Command) -> Result<(), CliError> {
     };
     match command {
         Command::Set { quotas, target, client } => {
-            if let Some(flaw) = target.user.as_deref().and_then(Flaw::of_user) {
+            let of_client = target.client_id.as_deref().and_then(Flaw::of_client_id);
+            if let Some(flaw) = target.user.as_deref().and_then(Flaw::of_user).or(of_client) {
                 return Err(usage(format!("the quota would not match: {flaw}")));
             }
             alter(&client, target, quotas.into_iter().map(|(kind, rate)| op(kind, Some(rate))).collect()).await

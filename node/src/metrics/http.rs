@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_http::prometheus::MEDIA_TYPE;
 use highwater_http::{Method, Request, Response};
-use highwater_http_server::{Config, Credentials, Rejection, Service};
+use highwater_http_server::{BrowserPolicy, Config, Credentials, Rejection, Service};
 use highwater_security::Principal;
 use slog::Logger;
 
@@ -20,7 +20,7 @@ const REQUEST_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(super) struct Endpoints(pub(super) Observed);
 
 impl Endpoints {
-    pub(super) async fn serve(self, listener: TcpListener, log: Logger) {
+    pub(super) async fn serve(self, listener: TcpListener, own_names: Vec<String>, log: Logger) {
         let config = Config {
             connections_max: CONNECTIONS_MAX,
             streams_max: 1,
@@ -28,7 +28,7 @@ impl Endpoints {
             body_bytes_max: 0,
             head_timeout: REQUEST_WAIT_MAX,
             // Scrapers and probes reach it under any name.
-            browsers: None,
+            browsers: Some(BrowserPolicy { browsers_hosts: Some(own_names), ..BrowserPolicy::default() }),
             ..Config::default()
         };
         let Err(failure) = highwater_http_server::serve(listener, config, self).await;

@@ -89,6 +89,7 @@ pub fn serve(
     let clients = start_sampling(setup, shards.to_vec(), dialer.clone())?;
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
+    let own_names = crate::services::own_names(&setup.config);
     info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);
     let config = Arc::clone(&setup.config);
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
@@ -114,7 +115,7 @@ pub fn serve(
             warn_at: Cell::default(),
             log: log.clone(),
         };
-        Endpoints(broker).serve(listener, log)
+        Endpoints(broker).serve(listener, own_names, log)
     })
 }
 

@@ -114,16 +114,18 @@ pub fn bind(
     Ok(sockets)
 }
 
-/// The names under which browsers may reach a socket unless `http.allowed.hosts` is set. `None` stands for any, since
-/// a foreign page has neither a certificate for its own name nor a password.
+/// The names under which browsers may reach a socket unless `http.allowed.hosts` is set. A foreign page has neither
+/// a certificate for its own name nor a password, and loopback has a stricter rule.
 pub(super) fn browsers_hosts(config: &BrokerConfig, socket: &HttpSocket) -> Option<Vec<String>> {
-    if socket.has_tls || config.listeners[config.http.security_listener].protocol.has_sasl() {
-        return None;
-    }
+    let has_passwords = config.listeners[config.http.security_listener].protocol.has_sasl();
+    (!socket.has_tls && !has_passwords && !socket.address.ip().is_loopback()).then(|| own_names(config))
+}
 
+/// The names of this broker that no foreign page can have, as entries of `http.allowed.hosts`.
+pub fn own_names(config: &BrokerConfig) -> Vec<String> {
     let advertised = config.listeners.iter().map(|listener| listener.advertised_host.clone());
     let bound = config.http.listeners.iter().map(|listener| listener.host.clone());
-    Some(advertised.chain(bound).chain(["*".to_owned()]).collect())
+    advertised.chain(bound).chain(config.http.allowed_hosts.clone()).chain(["*".to_owned()]).collect()
 }
 
 fn add_companions(sockets: &mut Vec<HttpSocket>) {

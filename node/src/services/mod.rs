@@ -33,7 +33,7 @@ use slog::{Logger, error, info, warn};
 
 use self::authentication::Authenticator;
 use self::connections::Brokers;
-pub use self::listeners::{HttpSocket, RELAY_REQUESTS, advertised, bind};
+pub use self::listeners::{HttpSocket, RELAY_REQUESTS, advertised, bind, own_names};
 use self::oidc::SignIn;
 use self::platform::{Directory, PlatformApi};
 use self::registry::RegistryHandle;

@@ -34,7 +34,7 @@ pub(super) struct Source {
     trusts: Arc<CurrentTrusts>,
     own: CertifiedKey,
     shown: Summary,
-    /// The end of its validity, for the metrics.
+    /// The end of its chain's validity, for the metrics.
     not_after: Current<i64>,
     /// When the certificate in the keystore becomes valid, if it is not in use for that reason.
     valid_at: Option<i64>,
@@ -97,7 +97,7 @@ impl Source {
             client: client.map(Current::new),
             trusts: Arc::new(CurrentTrusts(Current::new(trusts))),
             shown: summary(&own),
-            not_after: Current::new(summary(&own).not_after),
+            not_after: Current::new(first_expiry(&own)),
             own,
             valid_at: None,
             seen: read.clone(),
@@ -178,7 +178,7 @@ impl Source {
             Err(reason) => return error!(self.log, "{}", KEPT; "reason" => reason),
         }
         let shown = &self.shown;
-        self.not_after.replace(shown.not_after);
+        self.not_after.replace(first_expiry(&self.own));
         info!(self.log, "new certificates are in use"; "subject" => &shown.subject, "until" => shown.valid_until());
     }
 
@@ -307,6 +307,11 @@ fn hosts(broker: &BrokerConfig, name: &str) -> Vec<String> {
     let machine = system.nodename().to_str().into_iter().chain(["localhost", "127.0.0.1", "::1"]);
     let is_name = |host: &&str| !matches!(*host, "0.0.0.0" | "::") && ServerName::try_from(*host).is_ok();
     named.chain(machine).filter(is_name).map(str::to_owned).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Clients reject a chain as soon as any of its certificates has expired.
+fn first_expiry(own: &CertifiedKey) -> i64 {
+    own.cert.iter().filter_map(|certificate| Some(Summary::of(certificate)?.not_after)).min().unwrap_or(i64::MAX)
 }
 
 fn summary(own: &CertifiedKey) -> Summary {

@@ -84,8 +84,8 @@ pub(crate) async fn quotas(call: &Call) -> Outcome {
 
 pub(crate) async fn set_quota(call: &Call) -> Outcome {
     let Quota { entity, key, value } = call.body()?;
-    let user = entity.get("user").and_then(Option::as_deref).filter(|_| value.is_some());
-    if let Some(flaw) = user.and_then(Flaw::of_user) {
+    let name = |kind: &str| entity.get(kind).and_then(Option::as_deref).filter(|_| value.is_some());
+    if let Some(flaw) = name("user").and_then(Flaw::of_user).or(name("client-id").and_then(Flaw::of_client_id)) {
         return Err(Failure::new(400, format_args!("The quota would not match: {flaw}.")));
     }
 

@@ -98,7 +98,7 @@ impl Brokers {
     /// is reused for as long as the authentication.
     pub fn authorize_lately(&self, topic: &str, access: Access) -> Result<()> {
         let Some(permitted) = &self.identity.lookup_permissions else { return Ok(()) };
-        let key = format!("{access:?} {topic}");
+        let key = format!("{access:?} {topic} {}", self.identity.address);
         if lock(permitted).contains_key(&key) {
             return Ok(());
         }

@@ -140,7 +140,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key::new(
         "http.allowed.hosts",
         TEXT,
-        "The host names that are accepted besides localhost. If empty, a listener beyond loopback accepts any.",
+        "The host names that are accepted besides localhost and the listeners' own. Beyond loopback, so is any address.",
     ),
     Key::new(UNAUTHENTICATED, KeyType::Boolean, "Allows a listener beyond loopback without authentication.")
         .default("false"),

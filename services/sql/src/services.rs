@@ -61,11 +61,14 @@ impl Registry for Remote {
 
     fn has_encryption_rules(&self, subject: &str, id: Option<i32>) -> Result<bool, SerdeError> {
         let client = self.0.client();
-        let definition = match id {
-            Some(id) => client.closure(SchemaRef::Id(id), subject).map(|closure| closure.definition),
-            None => client.version(subject, Version::Latest, false).map(|version| version.definition),
-        };
-        Ok(unless_missing(definition, subject)?.is_some_and(|definition| definition.has_encryption_rules))
+        let latest = unless_missing(client.version(subject, Version::Latest, false), subject)?;
+        if latest.is_some_and(|version| version.definition.has_encryption_rules) {
+            return Ok(true);
+        }
+
+        let Some(id) = id else { return Ok(false) };
+        let closure = unless_missing(client.closure(SchemaRef::Id(id), subject), subject)?;
+        Ok(closure.is_some_and(|closure| closure.definition.has_encryption_rules))
     }
 
     fn ids(&self, subject: &str) -> Result<Vec<i32>, SerdeError> {

@@ -20,6 +20,8 @@ const PAGES = {
     "groups/billing": "Lag",
     transactions: "Transactions",
     schemas: "Schemas",
+    access: "Access",
+    audit: "Audit log",
   },
 };
 const DOUBT = /cannot be refreshed|is unknown|are missing/;

@@ -187,16 +187,18 @@ def writers_refuse_encryption_rules(platform, own, other):
     rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
     version = {"schema": json.dumps(schema), "ruleSet": {"domainRules": [rule]}}
     succeed(user, f"topic create {topic} --partitions 1")
+    earlier = ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", {"schema": json.dumps(schema)}))
     schema_id = ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", version))["id"]
 
     produced = platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n', check=False)
     assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
 
-    record = {"value": {"schema_id": schema_id, "data": {"ITEM": "b"}}}
-    assert ENCRYPTION_RULES in user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record).text
+    for chosen in (schema_id, earlier["id"]):
+        record = {"value": {"schema_id": chosen, "data": {"ITEM": "b"}}}
+        assert ENCRYPTION_RULES in user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record).text
 
     create = (f"CREATE STREAM {own.name}_cards WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='AVRO',"
-              f" VALUE_SCHEMA_ID={schema_id})")
+              f" VALUE_SCHEMA_ID={earlier['id']})")
     assert ENCRYPTION_RULES in user.sql(f"{create} AS SELECT item FROM {own.name}_copy").text
     ok(user.sql(create))
     assert ENCRYPTION_RULES in user.sql(f"INSERT INTO {own.name}_cards VALUES ('c')").text
@@ -226,7 +228,8 @@ def the_jobs_of_a_deleted_user_are_suspended(platform, own, other):
     ok(user.sql(f"CREATE STREAM {own.name}_leaver WITH (KAFKA_TOPIC='{name}') AS SELECT * FROM {own.name}_copy"))
 
     def task():
-        return next(iter(own.owner.http(platform.connect, f"GET /connectors/{name}/status").json()["tasks"]), {})
+        status = json.loads(own.owner.http(platform.connect, f"GET /connectors/{name}/status").text)
+        return next(iter(status.get("tasks", [])), {})
 
     wait_for("a running task", lambda: task().get("state") == "RUNNING", interval=0.5)
     platform.administer(f"user delete {user.name}")

@@ -74,8 +74,8 @@ fn check(before: &Image, after: &Image, topic: &Topic, totals: &mut Totals) -> R
         let total = total.replaced(old, new);
         changed.insert(Arc::clone(&rule.prefix), total);
 
-        // A topic that had no limit on its bytes counted for nothing, so any limit is an improvement.
-        let was_unlimited = earlier.is_some() && old.counted_by(rule) == 0;
+        // A topic that broke the rule without a limit on its bytes counted for nothing, so any limit is an improvement.
+        let was_unlimited = known.iter().any(|violation| violation.rule.key == rule.key) && old.counted_by(rule) == 0;
         let has_grown = new.counted_by(rule) > old.counted_by(rule) && !was_unlimited;
         if let Some(violation) = Violation::of_total(rule, total).filter(|_| has_grown) {
             return Err(format!("with this change of topic {}, {violation}", topic.name));

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use highwater_security::Principal;
 use highwater_security::acl::Operation::{self, Create, Delete, Describe, Read, Write};
-use highwater_security::acl::{Resource, ResourceType};
+use highwater_security::acl::{Permission, Resource, ResourceType};
+use highwater_wire::create_acls::AclCreation;
 use highwater_wire::delete_topics::DeleteTopicState;
 use highwater_wire::describe_activity::{
     ActivitySample, BrokerActivity, DescribeActivityRequest, GroupActivity, LagActivity, TopicActivity,
@@ -410,6 +411,31 @@ fn anybody_may_check_its_own_permissions_and_only_an_operator_those_of_others() 
     assert_eq!(check(&mut world, Some(Principal::user("root"))).2, [true, true]);
     assert_eq!(check(&mut world, Some(Principal::named("admin", true))).2, [true, true]);
     assert_eq!(check(&mut world, Some(Principal::named("admin", false))).2, [false, false]);
+}
+
+/// SQL returned the rows of a topic to a caller whose subnet was denied.
+#[test]
+fn a_denial_of_the_address_of_a_services_client_counts() {
+    let mut world = World::secured(&[]);
+    world.allow(&[(Read, Resource::topic("t"))]);
+    world.be("root");
+    let denial = AclCreation {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: "t".to_owned(),
+        principal: "User:alice".to_owned(),
+        host: "192.0.2.0/24".to_owned(),
+        operation: Read.code(),
+        permission_type: Permission::Deny.code(),
+        ..Default::default()
+    };
+    ask!(world, CreateAcls, highwater_wire::CreateAclsRequest { creations: vec![denial] }, 3);
+
+    world.be("alice");
+    for (address, is_allowed) in [("192.0.2.7", false), ("198.51.100.7", true)] {
+        let mut request = highwater_client_machine::admin::acls::check(None, [(Read, Resource::topic("t"))]);
+        request.client_address = Some(address.to_owned());
+        assert_eq!(ask!(world, CheckAccess, request, 0).allowed, [is_allowed], "{address}");
+    }
 }
 
 /// Its connectors and queries ran on, since its ACLs stay.

@@ -29,7 +29,7 @@ pub(crate) enum Origin {
 impl Origin {
     pub(crate) fn check(head: &Parts, policy: &BrowserPolicy, is_loopback: bool) -> Result<Self, Failure> {
         let host = head.uri.authority().map(Authority::to_string).or_else(|| header(head, HOST));
-        let listed = if is_loopback || !policy.hosts.is_empty() {
+        let listed = if is_loopback && policy.browsers_hosts.is_none() || !policy.hosts.is_empty() {
             Some(&policy.hosts)
         } else {
             policy.browsers_hosts.as_ref().filter(|_| may_be_rebound(head))

@@ -64,7 +64,7 @@ pub struct BrowserPolicy {
     /// Host names, without a port, that are accepted besides loopback's own. If there is none, a listener beyond
     /// loopback accepts any from programs. `*` stands for every name without a dot, such as a container's, which no public site has.
     pub hosts: Vec<String>,
-    /// If `hosts` is empty, the names under which a browser may reach a listener beyond loopback; `None` for any.
+    /// If this is set and `hosts` is empty, programs may use any name, also on loopback, and browsers only these.
     pub browsers_hosts: Option<Vec<String>>,
     /// Origins such as `https://console.example.com` that may send cross-origin requests. `*` allows any origin, but
     /// does not let it use the credentials that the browser has stored.

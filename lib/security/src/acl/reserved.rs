@@ -10,6 +10,8 @@ use super::{Resource, ResourceType};
 pub const CONNECTOR: &str = "connector:";
 /// What precedes the name of the stream or table that a persistent query writes.
 pub const QUERY: &str = "query:";
+/// What precedes the address of a service that has joined. Such an ACL only stores that, so it needs no protection.
+pub const SERVICE: &str = "service:";
 /// The topic of the audit log. `Read` reads it, and `Write` submits records by ReportAudit.
 pub const AUDIT_TOPIC: &str = "__highwater_audit";
 

@@ -15,6 +15,9 @@ pub struct CheckAccessRequest {
     pub is_first_administrator: bool,
     /// The operations.
     pub checks: Vec<AccessCheck>,
+    /// The address of the client for whom a service asks. An ACL that denies that address applies too.
+    #[field(tag = 0, ignorable)]
+    pub client_address: Option<String>,
 }
 
 /// An operation on a resource, which need not exist.

@@ -15,7 +15,7 @@ use highwater_wire::create_acls::AclCreation;
 use super::{invitation, permissions};
 use crate::shard::Images;
 
-const PREFIX: &str = "service:";
+const PREFIX: &str = highwater_security::acl::reserved::SERVICE;
 
 /// The directory of a cluster's services, read from its ACLs. Clones share their cache.
 #[derive(Clone)]

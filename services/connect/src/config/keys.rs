@@ -127,7 +127,7 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     Key::new(
         "http.allowed.hosts",
         List,
-        "The host names that are accepted besides localhost. If empty, a listener beyond loopback accepts any.",
+        "The host names that are accepted besides localhost and the listeners' own. Beyond loopback, so is any address.",
     ),
     Key::new(
         "connect.allowed.paths",

@@ -31,6 +31,12 @@ pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choi
         _ => return Err(Failure::new(422, format_args!("Give the {part}'s schema, its id or its version: only one"))),
     };
 
+    // An earlier version may have the same fields without the rules.
+    if choice.text.is_some() || choice.id.is_some() || choice.version.is_some() {
+        let latest = search.send(Call::version(&schema.subject, Version::Latest, false)).await?;
+        check_rules(&schema.subject, latest.definition.has_encryption_rules)?;
+    }
+
     if let Some(wanted) = choice.kind.filter(|&wanted| wanted != schema.kind) {
         return Err(Failure::new(422, format_args!("Schema {} has the type {}, not {wanted}", schema.id, schema.kind)));
     }

@@ -87,6 +87,7 @@ fn no_topic_breaks_a_rule_through_its_defaults() {
 
     harness.set(RULES, "", "sync.required=true");
     assert_breaks(harness.set(BROKER, "", "log.flush=page-cache"), "topic short-a breaks the rule sync.required");
+    assert_breaks(harness.set(BROKER, "2", "log.flush=page-cache"), "sync.required");
 }
 
 #[test]
@@ -144,6 +145,12 @@ fn totals_count_all_topics_of_a_prefix_and_of_one_request() {
     assert_breaks(harness.reassign("logs-a", 0, Some(&[1, 2])), "bytes.total.max");
     assert_breaks(harness.set(TOPIC, "logs-a", "segment.bytes=4194304"), "bytes.total.max");
     assert_eq!(harness.set(TOPIC, "logs-a", "retention.bytes=3145728"), ok());
+
+    // An exempt topic counted for nothing, and then passed for one that was older than the rule.
+    harness.set(RULES, "logs-", "compacted.exempt=true");
+    assert_eq!(harness.create_one(configured("logs-c", &[("cleanup.policy", Some("compact"))])), ok());
+    let deleting = [("cleanup.policy", Some("delete")), sized[0]];
+    assert_breaks(harness.replace(TOPIC, "logs-c", &deleting), "bytes.total.max");
 }
 
 #[test]

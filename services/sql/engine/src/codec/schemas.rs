@@ -30,7 +30,7 @@ pub trait Registry: Send + Sync {
     fn schema(&self, schema: SchemaRef, subject: &str) -> Result<ParsedSchema>;
     /// The id of a subject's latest version.
     fn latest(&self, subject: &str) -> Result<Option<i32>>;
-    /// Whether the schema with this id, or else the subject's latest, asks its writers to encrypt.
+    /// Whether the schema with this id, or the subject's latest, asks its writers to encrypt.
     fn has_encryption_rules(&self, _subject: &str, _id: Option<i32>) -> Result<bool> {
         Ok(false)
     }
