@@ -13,7 +13,7 @@ const KEY: &str = "column.exclude.list";
 const COLUMNS: &str = "SELECT CONCAT(table_schema, '.', table_name, '.', column_name) FROM information_schema.columns";
 
 impl Shared {
-    /// Adds a table's excluded columns to [`Self::excluded_names`].
+    /// Adds a table's excluded columns to [`Self::excluded_names`], and notes those that the list does not name.
     pub fn note_excluded_names(&mut self, name: &TableName) {
         // A pattern may hide all columns of a migration's copy.
         let common = &self.settings.common;
@@ -30,6 +30,11 @@ impl Shared {
             if let Some(origin) = &origin {
                 for column_name in column.former_names.iter().chain([&column.name]) {
                     self.excluded_names.insert(column_name, origin);
+                }
+
+                let qualified = format!("{name}.{}", column.name);
+                if self.settings.captures(name) && common.columns.allows(&qualified) {
+                    self.namesakes.set_withheld(qualified, true);
                 }
             }
             columns.push((column.name.as_str(), origin));

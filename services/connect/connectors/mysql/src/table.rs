@@ -121,7 +121,6 @@ impl Table {
                      copied. Add it to column.exclude.list, or remove the old name there and take a snapshot."
                 );
                 shared.context.warnings.raise(WarningKind::OmittedColumn, &subject, message);
-                shared.namesakes.set_withheld(subject, true);
             }
         }
     }
