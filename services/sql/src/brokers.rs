@@ -241,6 +241,11 @@ impl Platform for Brokers {
         if let Some(feed) = self.consume_own_rows(starts)? {
             return Ok(feed);
         }
+
+        // The brokers check each fetch, but see this server's address instead of the caller's.
+        for (topic, ..) in starts.iter().filter(|_| self.identity.is_identified) {
+            self.authorize_lately(topic, Access::Read)?;
+        }
         Ok(Box::new(feed::Fetcher::new(self.connect()?, &self.context.runtime, starts)))
     }
 

@@ -21,7 +21,6 @@ const PAGES = {
     transactions: "Transactions",
     schemas: "Schemas",
     access: "Access",
-    audit: "Audit log",
   },
 };
 const DOUBT = /cannot be refreshed|is unknown|are missing/;

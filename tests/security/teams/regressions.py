@@ -190,8 +190,9 @@ def writers_refuse_encryption_rules(platform, own, other):
     earlier = ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", {"schema": json.dumps(schema)}))
     schema_id = ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", version))["id"]
 
-    produced = platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n', check=False)
-    assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
+    for flags in (["--schema"], ["--value-schema", f"id:{earlier['id']}"]):
+        produced = platform.broker.run("produce", topic, *flags, stdin='{"ITEM": "a"}\n', check=False)
+        assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
 
     for chosen in (schema_id, earlier["id"]):
         record = {"value": {"schema_id": chosen, "data": {"ITEM": "b"}}}
@@ -224,7 +225,8 @@ def the_jobs_of_a_deleted_user_are_suspended(platform, own, other):
     user = own.member()
     name = f"{own.name}-leaver"
     ok(user.http(platform.connect, f"PUT /connectors/{name}/config", {
-        "connector.class": "FileStreamSink", "file": f"owners/{user.name}/out", "topics": f"{own.name}-orders"}))
+        "connector.class": "FileStreamSink", "file": f"owners/{user.name}/out", "topics": f"{own.name}-orders",
+        "value.converter": "org.apache.kafka.connect.converters.ByteArrayConverter"}))
     ok(user.sql(f"CREATE STREAM {own.name}_leaver WITH (KAFKA_TOPIC='{name}') AS SELECT * FROM {own.name}_copy"))
 
     def task():
@@ -233,8 +235,8 @@ def the_jobs_of_a_deleted_user_are_suspended(platform, own, other):
 
     wait_for("a running task", lambda: task().get("state") == "RUNNING", interval=0.5)
     platform.administer(f"user delete {user.name}")
-    paused = wait_for("a paused task", lambda: (status := task()).get("state") == "PAUSED" and status, interval=0.5)
-    assert f"User:{user.name} does not exist" in str(paused), paused
+    wait_for(lambda: f"the reason in {task()}", lambda: f"User:{user.name} does not exist" in str(task()), interval=0.5)
+    assert task()["state"] == "PAUSED"
     wait_for("a suspended query", lambda: f"User:{user.name} was deleted" in own.owner.sql("SHOW QUERIES").text)
 
 

@@ -127,8 +127,9 @@ def each_user_has_its_own_rows_of_the_log(server: SqlServer, alice: User, bob: U
     bob.run("INSERT INTO bank_in VALUES (0)")
 
     for text in (pushed.text, bob.run(loggers), bob.run(f"PRINT {LOG_TOPIC} FROM BEGINNING LIMIT 1")):
-        assert text.count("processing.") == 1 and "BANK_OUT" in text, text
-    assert len(server.rows(loggers + ";")) == 3
+        # A query that has stopped logs its error at each retry.
+        assert text.count("processing.") == text.count("BANK_OUT") > 0, text
+    assert len({logger for (logger,) in server.rows(loggers + ";")}) == 3
     bob.is_denied("CREATE STREAM bank_log AS " + loggers)
     bob.is_denied(loggers + " l JOIN bank_in b WITHIN 1 HOUR ON l.message->type = b.n EMIT CHANGES")
 

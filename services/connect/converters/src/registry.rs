@@ -196,6 +196,16 @@ impl RegistryConverter {
             self.check_rules(topic, latest.definition.has_encryption_rules)?;
         }
 
+        // A topic need not have a subject of its own for that id.
+        if self.rejects_encryption_rules && matches!(self.choice, Choice::Id(_)) {
+            let subject = self.topic_subject(topic);
+            match self.registry.send(&Call::version(&subject, Version::Latest, false)).await {
+                Ok(latest) => self.check_rules(topic, latest.definition.has_encryption_rules)?,
+                Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
+                Err(_) => {}
+            }
+        }
+
         let encoding = match target {
             Some(target) => {
                 self.check_rules(topic, target.has_encryption_rules)?;

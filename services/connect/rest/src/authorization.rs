@@ -68,7 +68,7 @@ impl Call<'_> {
     pub async fn admit_to(&self, action: Action, name: &str) -> Result<(), Failure> {
         let Some(user) = self.user_in_need_of_acl(action).await? else { return Ok(()) };
         let need = [Need::connector(action.on_name(), name)];
-        if self.worker.verdicts(user, &need).await.map_err(Failure::unchecked)? != [true] {
+        if self.worker.verdicts(user, self.caller.address, &need).await.map_err(Failure::unchecked)? != [true] {
             return Err(Failure::lacks(format_args!("{}, or {}", need[0], action.on_cluster())));
         }
         Ok(())
@@ -90,7 +90,7 @@ impl Call<'_> {
         let Some(user) = self.user_in_need_of_acl(Action::View).await? else { return Ok(self.worker.connectors()) };
         let names = self.worker.connectors();
         let needs: Vec<_> = names.iter().map(|name| Need::connector(AclOperation::Describe, name)).collect();
-        let verdicts = self.worker.verdicts(user, &needs).await.map_err(Failure::unchecked)?;
+        let verdicts = self.worker.verdicts(user, self.caller.address, &needs).await.map_err(Failure::unchecked)?;
         Ok(names.into_iter().zip(verdicts).filter(|(_, is_visible)| *is_visible).map(|(name, _)| name).collect())
     }
 
@@ -112,6 +112,15 @@ impl Call<'_> {
 
         if let Some(ownership) = ownership {
             self.worker.authorize(ownership, needs).await?;
+
+            // Those checks were for the worker's address.
+            if self.is_owner(ownership) {
+                let verdicts = self.worker.verdicts(self.caller.principal, self.caller.address, needs).await;
+                let denied = verdicts.map_err(Failure::unchecked)?.iter().position(|is_met| !is_met);
+                if let Some(index) = denied {
+                    return Err(Failure::lacks(format_args!("{} from {}", needs[index], self.caller.address)));
+                }
+            }
         }
         Ok(())
     }

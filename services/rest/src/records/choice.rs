@@ -31,10 +31,13 @@ pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choi
         _ => return Err(Failure::new(422, format_args!("Give the {part}'s schema, its id or its version: only one"))),
     };
 
-    // An earlier version may have the same fields without the rules.
+    // An earlier version, or another subject's, may have the same fields without the rules.
     if choice.text.is_some() || choice.id.is_some() || choice.version.is_some() {
-        let latest = search.send(Call::version(&schema.subject, Version::Latest, false)).await?;
-        check_rules(&schema.subject, latest.definition.has_encryption_rules)?;
+        search.check_latest_rules(&schema.subject).await?;
+    }
+    let own_subject = format!("{topic}-{part}");
+    if own_subject != schema.subject {
+        search.check_latest_rules(&own_subject).await?;
     }
 
     if let Some(wanted) = choice.kind.filter(|&wanted| wanted != schema.kind) {
@@ -117,6 +120,14 @@ impl Search<'_> {
         check_rules(&subject, definition.has_encryption_rules)?;
         let definition = definition.in_context_of(&subject);
         Ok((ChosenSchema { kind: definition.schema_type, subject, id, version }, self.load(definition).await?))
+    }
+
+    async fn check_latest_rules(&self, subject: &str) -> Result<(), Failure> {
+        match self.registry.send(Call::version(subject, Version::Latest, false)).await {
+            Ok(latest) => check_rules(subject, latest.definition.has_encryption_rules),
+            Err(error) if error.code().is_some_and(|code| code.status() == 404) => Ok(()),
+            Err(error) => Err(self.failure(&error)),
+        }
     }
 
     async fn send<R: DeserializeOwned>(&self, call: Call<R>) -> Result<R, Failure> {

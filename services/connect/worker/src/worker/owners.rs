@@ -1,5 +1,6 @@
 //! The requests that concern users: their permissions, and configurations that are checked and stored for them.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 
 use highwater_connect_api::{AclOperation, Error, Need, Problem, Properties};
@@ -50,16 +51,16 @@ impl Worker {
         Ok(obstacle)
     }
 
-    /// Whether a user meets each of the needs.
-    pub async fn verdicts(&self, user: &Principal, needs: &[Need]) -> Result<Vec<bool>, Error> {
-        self.0.request_checker.verdicts(user, needs).await
+    /// Whether a user who calls from an address meets each of the needs.
+    pub async fn verdicts(&self, user: &Principal, address: IpAddr, needs: &[Need]) -> Result<Vec<bool>, Error> {
+        self.0.request_checker.verdicts(user, Some(address), needs).await
     }
 
     /// Whether there is a name for which a user may perform an operation on a connector.
     pub async fn allows_on_any_connector(&self, user: &Principal, operation: AclOperation) -> Result<bool, Error> {
         let names = self.0.request_checker.granted_connectors(user).await?;
         let needs: Vec<_> = names.iter().map(|name| Need::connector(operation, name)).collect();
-        Ok(self.verdicts(user, &needs).await?.contains(&true))
+        Ok(self.0.request_checker.verdicts(user, None, &needs).await?.contains(&true))
     }
 
     /// Fails unless these users meet all the needs.

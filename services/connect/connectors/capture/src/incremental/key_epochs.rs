@@ -28,6 +28,8 @@ pub(super) struct KeyEpochs {
     topics: BTreeMap<Arc<str>, TopicKey>,
     /// The worker's reports that are not followed yet.
     partition_changes: BTreeMap<Arc<str>, u64>,
+    /// That of [`ALL_TOPICS`].
+    first_epoch: i64,
     /// The offset of [`ALL_TOPICS`], until it is in a batch.
     unstored: Option<SourceOffset>,
 }
@@ -121,13 +123,16 @@ impl KeyEpochs {
             let partition_changes = offset.get("partition_changes").and_then(|count| count.as_u64()).unwrap_or(0);
             Some((topic, TopicKey { digest, partition_changes, epoch, ..TopicKey::default() }))
         });
-        Self { topics: stored.collect(), partition_changes: BTreeMap::new(), unstored: None }
+        let topics: BTreeMap<_, _> = stored.collect();
+        let first_epoch = topics.get(ALL_TOPICS).map_or(0, |all| all.epoch);
+        Self { topics, first_epoch, partition_changes: BTreeMap::new(), unstored: None }
     }
 
     /// A reset of the offsets has forgotten the keys, partitions and epochs of the earlier records.
     pub(super) fn begin_after_reset(&mut self) {
-        let all = self.of(&Arc::from(ALL_TOPICS));
+        let mut all = TopicKey::default();
         all.begin_epoch();
+        self.first_epoch = all.epoch;
         self.unstored = Some(all.offset(ALL_TOPICS));
     }
 
@@ -136,7 +141,7 @@ impl KeyEpochs {
     }
 
     fn of(&mut self, topic: &Arc<str>) -> &mut TopicKey {
-        let epoch = self.topics.get(ALL_TOPICS).map_or(0, |all| all.epoch);
+        let epoch = self.first_epoch;
         self.topics.entry(Arc::clone(topic)).or_insert_with(|| TopicKey { epoch, ..TopicKey::default() })
     }
 }
