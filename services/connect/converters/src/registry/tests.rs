@@ -10,8 +10,9 @@ use crate::json;
 const ORDER: &[u8] = br#"{"schema":{"type":"struct","name":"shop.Order","fields":[{"field":"id","type":"int32"}]},
     "payload":{"id":3}}"#;
 
+/// It does not look for encryption rules, so a mock needs no versions.
 fn create(class: &str, url: &str, keys: &[(&str, &str)], is_trial: bool) -> Result<Box<dyn Converter>> {
-    create_with(class, url, keys, is_trial, Warnings::default())
+    create_with(class, url, &[keys, &[("reject.encryption.rules", "false")]].concat(), is_trial, Warnings::default())
 }
 
 fn create_with(
@@ -270,7 +271,8 @@ fn encryption_rules_fail_the_task_unless_clear_text_is_allowed() {
             let server = Server::start(move |_| response(200, &body)).await;
             for choice in &choices {
                 let keys: Vec<_> = choice.iter().copied().chain(key).collect();
-                let error = avro(&server, &keys).encode("t", &order()).await.err();
+                let mut converter = create_with("Avro", &server.url, &keys, false, Warnings::default()).unwrap();
+                let error = converter.encode("t", &order()).await.err();
                 assert_eq!(error.map(|error| error.kind), expected, "{rule}: {keys:?}");
             }
         });
@@ -287,7 +289,8 @@ fn encryption_rules_are_rejected_although_an_earlier_version_lacks_them() {
         })
         .await;
 
-        let error = avro(&server, &[]).encode("t", &order()).await.unwrap_err();
+        let mut converter = create_with("Avro", &server.url, &[], false, Warnings::default()).unwrap();
+        let error = converter.encode("t", &order()).await.unwrap_err();
         assert!(error.cause.contains("has encryption rules"), "{}", error.cause);
     });
 }

@@ -301,7 +301,9 @@ mod tests {
     fn an_owner_is_read_from_the_record_and_never_from_the_properties() {
         let owner = |value| read(&[("connector-a", value)]).connector("a").unwrap().ownership.clone();
         let owned = r#"{"properties":{},"ownership":{"owner":{"name":"admin","first-administrator":true}}}"#;
-        assert_eq!(owner(owned), Some(Ownership::of(highwater_security::Principal::named("admin", true))));
+        let admin = Ownership::of(highwater_security::Principal::named("admin", true));
+        // A connector of 0.1.6 keeps its hosts.
+        assert_eq!(owner(owned), Some(Ownership { needs_listed_hosts: false, ..admin }));
         assert_eq!(owner(r#"{"properties":{"owner":"User:admin","ownership":"User:admin"}}"#), None);
     }
 
