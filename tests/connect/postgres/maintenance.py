@@ -250,5 +250,4 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_prepared_slot_allows_excluding_a_future_column,
           the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_stops_the_task,
           a_migration_or_a_reset_publishes_no_namesake, a_reset_does_not_publish_the_column_of_a_copy,
-         
           a_filter_that_backtracks_too_much_publishes_nothing]

@@ -35,8 +35,9 @@ pub const ANNOUNCED_HEADER: &str = "__highwater.announced";
 pub const DOUBT_HEADER: &str = "__highwater.doubt";
 /// The header that identifies the columns in each record of a captured table.
 pub const COLUMNS_HEADER: &str = "__highwater.columns";
-/// The header of each record of a table whose key or partitions have changed, with a number that each change raises. A row's records of
-/// different *key epochs* can be in different partitions, so copies apply all records of an epoch before the next.
+/// The header of each record of a table whose key or partitions have changed, with a number that each change
+/// raises. A row's records of different *key epochs* can be in different partitions, so copies apply all records of an
+/// epoch before the next.
 pub const KEY_EPOCH_HEADER: &str = "__highwater.key.epoch";
 /// The field of the source partition in which the worker keeps the offsets of a topic's last repair.
 const PARTITION_FIELD: &str = "repair_of";

@@ -1,4 +1,4 @@
-//! Notices that the topic of a captured table has got more partitions, which moves its keys.
+//! Notices that the topic of a captured table has got other partitions, which moves its keys.
 //!
 //! The number is committed with the records that were placed by it. The source learns of each change after that commit,
 //! and again at every start, so no crash hides one.
