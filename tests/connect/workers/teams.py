@@ -62,6 +62,7 @@ class SharedWorker(Worker):
             "config.providers.dir.param.allowed.paths": "secrets",
             "config.providers.env.param.allowlist.pattern": ".*PIN",
             "connect.owner.tasks.max": TASKS_MAX,
+            "connect.allowed.hosts": "127.0.0.1,localhost",
             "log.format": "json",
         }
         super().__init__(broker.bootstrap, settings | (keys or {}), group)
