@@ -100,6 +100,7 @@ pub fn serve(
 
     let salt = highwater_os::seed()?;
     let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), dialer, log: log.clone() };
+    // The image may get its first sockets only when a relay asks.
     let is_served = !sockets.is_empty() || config.is_drop_in && config.http.is_default;
     let registry = RegistryHandle::start(brokers.clone(), validations, is_served, clock, audit.clone())?;
     let rejections = Arc::new(Rejections::default());
@@ -156,10 +157,15 @@ pub fn serve(
         };
 
         let has_fronts = sockets.iter().any(|socket| socket.front.is_some());
-        sockets.into_iter().for_each(start);
+        for socket in sockets {
+            start(socket);
+        }
+
         if !has_fronts {
             RELAY_REQUESTS.notified().await;
-            listeners::bind_for_fronts(&config, &log).into_iter().for_each(start);
+            for socket in listeners::bind_for_fronts(&config, &log) {
+                start(socket);
+            }
         }
         std::future::pending().await
     })?;

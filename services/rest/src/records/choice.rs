@@ -76,8 +76,8 @@ impl Search<'_> {
         check_rules(&subject, registered.has_encryption_rules)?;
 
         let malformed = || self.failure(&RegistryError::Malformed("a registration".to_owned()));
-        let (id, version) = (registered.id, registered.version.ok_or_else(malformed)?);
-        Ok((ChosenSchema { kind, subject, id, version }, transcoder))
+        let version = registered.version.ok_or_else(malformed)?;
+        Ok((ChosenSchema { kind, subject, id: registered.id, version }, transcoder))
     }
 
     /// The look-up comes first because it needs fewer permissions, and works in a registry that is read-only.

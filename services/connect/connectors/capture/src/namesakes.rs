@@ -120,8 +120,9 @@ impl Namesakes {
             return;
         }
 
-        for (table, columns) in tables.filter(|_| !was_reset) {
-            for (column, _) in self.find(&table, &columns, &columns, excluded) {
+        if !was_reset {
+            let namesakes = tables.flat_map(|(table, columns)| self.find(&table, &columns, &columns, excluded));
+            for (column, _) in namesakes {
                 if common.columns.allows(&column) && !self.known.borrow().accepted.contains_key(&column) {
                     self.accept(column, false);
                 }

@@ -28,7 +28,7 @@ pub(super) struct KeyEpochs {
     topics: BTreeMap<Arc<str>, TopicKey>,
     /// The worker's reports that are not followed yet.
     partition_changes: BTreeMap<Arc<str>, u64>,
-    /// That of [`ALL_TOPICS`].
+    /// The epoch in which a topic starts: 0, unless the offsets were reset.
     first_epoch: i64,
     /// The offset of [`ALL_TOPICS`], until it is in a batch.
     unstored: Option<SourceOffset>,
@@ -63,7 +63,7 @@ impl<W> Incremental<W> {
             }
             let Some(table) = self.shared_topics.only_table(&record.topic) else { continue };
 
-            let key = self.key_epochs.of(&record.topic);
+            let key = self.key_epochs.topic_mut(&record.topic);
             let epoch_before = key.epoch;
             if let Some(schema) = record.key.schema.as_ref().filter(|_| !record.key.is_null()) {
                 let is_covered = std::mem::take(&mut key.follows_begin);
@@ -102,7 +102,7 @@ impl<W> Incremental<W> {
             };
 
             let is_copied = self.is_announced(&table);
-            let key = self.key_epochs.of(&topic);
+            let key = self.key_epochs.topic_mut(&topic);
             if is_copied && key.partition_changes != changes {
                 key.partition_changes = changes;
                 key.begin_epoch();
@@ -137,10 +137,10 @@ impl KeyEpochs {
     }
 
     fn note_begin(&mut self, begin: &Step) {
-        self.of(&begin.topic).follows_begin = true;
+        self.topic_mut(&begin.topic).follows_begin = true;
     }
 
-    fn of(&mut self, topic: &Arc<str>) -> &mut TopicKey {
+    fn topic_mut(&mut self, topic: &Arc<str>) -> &mut TopicKey {
         let epoch = self.first_epoch;
         self.topics.entry(Arc::clone(topic)).or_insert_with(|| TopicKey { epoch, ..TopicKey::default() })
     }

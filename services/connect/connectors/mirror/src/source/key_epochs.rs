@@ -73,20 +73,22 @@ impl SourceTask {
 
     async fn is_reached(&mut self, topic: &str, epoch: i64) -> Result<bool> {
         let of_topic = self.partitions.iter().filter(|(partition, _)| partition.topic == topic);
-        let free: Vec<_> = of_topic.filter(|(_, copied)| copied.is_listed && copied.held.is_empty()).collect();
+        let unheld: Vec<_> = of_topic.filter(|(_, copied)| copied.is_listed && copied.held.is_empty()).collect();
 
         let epochs = self.key_epochs.entry(topic.to_owned()).or_default();
         let mut ends = match epochs.awaited.take() {
             Some((awaited, ends)) if awaited == epoch => ends,
             Some(_) | None => BTreeMap::new(),
         };
+
+        // A leader that has not reported its end is asked again at the next check.
         let unknown: Vec<_> =
-            free.iter().map(|(partition, _)| *partition).filter(|id| !ends.contains_key(id)).collect();
+            unheld.iter().map(|(partition, _)| *partition).filter(|id| !ends.contains_key(id)).collect();
         if !unknown.is_empty() {
             ends.extend(self.replicas.source.offsets_of(topic, unknown.into_iter(), LATEST).await?);
         }
 
-        let is_reached = free.iter().all(|(partition, copied)| match (copied.position, ends.get(partition)) {
+        let is_reached = unheld.iter().all(|(partition, copied)| match (copied.position, ends.get(partition)) {
             (Position::Offset(next), Some(end)) => next.0 >= *end,
             _ => false,
         });

@@ -121,6 +121,7 @@ impl Failures {
         if is_foreign_key || *is_captured && connection.may_have_conflicted(write.table.unique_keys.len()) {
             // The parent may be gone for good, or a later row may have the unique value. The source has then changed or
             // deleted this row too.
+            // The delete of a changed key also saves values for its insert, so a repair does not replace it.
             let is_needed = !is_superseded || !write.before.is_empty();
             if is_needed && !is_overwritten(entries, position) {
                 let error = error.with_remedy(match is_foreign_key {
