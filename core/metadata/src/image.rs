@@ -41,8 +41,7 @@ use super::record::{
 };
 use super::{DataKeyRecord, KeysRetiredRecord, Roster, TopicKeys, is_internal};
 use crate::config::{
-    BrokerConfig, Configs, Layers, MemberTimes, ShareGroupConfig, TopicConfig, TopicDefaults, Value, resolve_group,
-    topic_key,
+    BrokerConfig, Configs, Layers, MemberTimes, ShareGroupConfig, TopicConfig, TopicDefaults, resolve_group,
 };
 use crate::leaps::Leaps;
 use crate::remote::{Bucket, LogId, RemoteLog};
@@ -78,6 +77,8 @@ pub struct Image {
     keys_retired_at: Option<Offset>,
     broker: Arc<BrokerConfig>,
     topic_defaults: Arc<TopicDefaults>,
+    /// Those that differ on other brokers, by their dynamic configuration. `None` stands for all that have none.
+    other_defaults: Arc<[(Option<BrokerId>, TopicDefaults)]>,
     settings: Settings,
 }
 
@@ -136,6 +137,7 @@ impl Image {
             settings: broker.with_layers(Settings::new),
             broker,
             topic_defaults,
+            other_defaults: Arc::default(),
         }
     }
 
@@ -261,11 +263,13 @@ impl Image {
 
     /// The `min.insync.replicas` of a topic, if it was set anywhere.
     pub fn min_insync_replicas(&self, topic_configs: &Configs) -> Option<usize> {
-        let key = topic_key("min.insync.replicas").expect("the key is in the table");
-        match self.with_layers(|layers| layers.set_for_topic(topic_configs, key))? {
-            Value::Integer(count) => usize::try_from(count).ok(),
-            other => unreachable!("min.insync.replicas is a number, not {other:?}"),
-        }
+        self.topic_defaults.min_insync_replicas(topic_configs)
+    }
+
+    /// The defaults for topic keys that differ from this broker's, each with a broker that has them. Other brokers'
+    /// files are not known, and count as equal to this one's.
+    pub(crate) fn other_defaults(&self) -> &[(Option<BrokerId>, TopicDefaults)] {
+        &self.other_defaults
     }
 
     /// The dynamic configuration of one broker, or with `None` the cluster-wide defaults.
@@ -572,6 +576,7 @@ impl Image {
     /// Recomputes every topic's effective configuration after a broker key has changed.
     fn resolve_all(&mut self) {
         self.topic_defaults = Arc::new(self.with_layers(TopicDefaults::new));
+        self.other_defaults = self.resolve_other_defaults().into();
         self.settings = self.with_layers(Settings::new);
         self.journal = Journal::new();
         let topics: Vec<_> = self.topics.values().cloned().collect();
@@ -579,6 +584,20 @@ impl Image {
             let config = self.topic_defaults.resolve(&topic.configs);
             self.topics.insert_mut(topic.id, Arc::new(Topic { config, ..Topic::clone(&topic) }));
         }
+    }
+
+    fn resolve_other_defaults(&self) -> Vec<(Option<BrokerId>, TopicDefaults)> {
+        let none = Arc::default();
+        let configured = self.broker_configs.iter().filter(|(broker, _)| broker.is_some());
+
+        let mut distinct: Vec<(_, TopicDefaults)> = Vec::new();
+        for (broker, dynamic) in [(&None, &none)].into_iter().chain(configured) {
+            let defaults = self.with_layers(|layers| TopicDefaults::new(&Layers { dynamic, ..*layers }));
+            if defaults != *self.topic_defaults && distinct.iter().all(|(_, known)| *known != defaults) {
+                distinct.push((*broker, defaults));
+            }
+        }
+        distinct
     }
 
     fn put_topic(&mut self, topic: Topic, touched: Touched) {

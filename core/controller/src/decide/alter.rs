@@ -7,8 +7,8 @@ use highwater_base::limits::TOPIC_RULES_MAX;
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::config::{
     Configs, Configurer, DEAD_LETTER_TOPIC, ENCRYPTION, Flush, KEY_VERSION, KafkaType, Key, RULE_KEYS, Refusal,
-    TOPIC_KEYS, check_broker_value, check_group_configs, check_group_value, check_topic_configs, check_topic_value,
-    describe, group_key, key_of, rule_key, topic_key,
+    check_broker_value, check_group_configs, check_group_value, check_topic_configs, check_topic_value, describe,
+    group_key, key_of, rule_key, topic_key,
 };
 use highwater_metadata::features::is_upgrade_complete;
 use highwater_metadata::record::{ConfigOwner, ConfigRecord, Record};
@@ -172,11 +172,7 @@ fn change_key(
 fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed: &Seed) -> Result<(), ApiError> {
     let scope = match owner {
         Owner::Topic(_) => Scope::Topic(name),
-        Owner::Broker(None) => Scope::All,
-        Owner::Broker(Some(_)) => {
-            check_as_defaults(draft, &owner.current(draft.image()), &after, seed)?;
-            Scope::All
-        }
+        Owner::Broker(_) => Scope::All,
         Owner::Rules(_) => {
             draft.totals.clear();
             return push_changes(draft, owner, name, after, seed);
@@ -184,27 +180,6 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed:
         Owner::MissingTopic | Owner::Group(_) => return push_changes(draft, owner, name, after, seed),
     };
     rules::enforce(draft, scope, |draft| push_changes(draft, owner, name, after, seed))
-}
-
-/// Fails if one broker's new defaults for topics would break a rule as those of all. The image has only the
-/// controller's view of a topic.
-fn check_as_defaults(draft: &mut Draft, before: &Configs, after: &Configs, seed: &Seed) -> Result<(), ApiError> {
-    let is_default = |name: &str| TOPIC_KEYS.iter().flat_map(|key| key.synonyms).any(|synonym| synonym.key == name);
-    let mut changed = after.clone();
-    changed.retain(|key, value| is_default(key) && before.get(key) != Some(value));
-    if changed.is_empty() || draft.image().rules().is_empty() {
-        return Ok(());
-    }
-
-    let all = Owner::Broker(None);
-    let mut defaults = all.current(draft.image());
-    defaults.extend(changed);
-
-    let savepoint = draft.savepoint();
-    let outcome = commit(draft, all, "", defaults, seed);
-    draft.roll_back(savepoint);
-    draft.totals.clear();
-    outcome
 }
 
 /// Validates the changed keys and adds their records to the draft.

@@ -66,8 +66,8 @@ fn check(before: &Image, after: &Image, topic: &Topic, totals: &mut Totals) -> R
         return Err(worse.to_string());
     }
 
-    let old = earlier.map(Footprint::of).unwrap_or_default();
-    let new = Footprint::of(topic);
+    let old = earlier.map(|earlier| Footprint::of(before, earlier)).unwrap_or_default();
+    let new = Footprint::of(after, topic);
     let mut changed = Totals::new();
     for rule in after.rules().totals_of(&topic.name) {
         let total = totals.entry(Arc::clone(&rule.prefix)).or_insert_with(|| Footprint::under(before, &rule.prefix));

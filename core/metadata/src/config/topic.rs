@@ -142,11 +142,14 @@ pub struct TopicConfig {
     pub unclean_leader_election_enable: bool,
 }
 
+const MIN_ISR: &str = "min.insync.replicas";
+
 /// A broker's defaults for topic keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicDefaults {
     values: BTreeMap<&'static str, Option<Value>>,
     is_retention_set: bool,
+    is_min_isr_set: bool,
     config: Arc<TopicConfig>,
 }
 
@@ -156,9 +159,19 @@ impl TopicDefaults {
         let none = Configs::new();
         let value = |key: &'static Key| (key.name, effective(key, &broker.topic_settings(&none, key)));
         let values: BTreeMap<_, _> = TOPIC_KEYS.iter().map(value).collect();
-        let is_retention_set = broker.set_for_topic(&none, known(topic_key("retention.ms"), "retention.ms")).is_some();
+        let is_set = |name| broker.set_for_topic(&none, known(topic_key(name), name)).is_some();
+        let is_retention_set = is_set("retention.ms");
         let config = Arc::new(TopicConfig::read(is_retention_set, |key| values[key.name].clone()));
-        Self { values, is_retention_set, config }
+        Self { values, is_retention_set, is_min_isr_set: is_set(MIN_ISR), config }
+    }
+
+    /// The `min.insync.replicas` of a topic with these overrides, if it was set anywhere.
+    pub fn min_insync_replicas(&self, topic: &Configs) -> Option<usize> {
+        let own = topic.get(MIN_ISR).and_then(|value| known(topic_key(MIN_ISR), MIN_ISR).parse(value).ok());
+        match own.or_else(|| self.values[MIN_ISR].clone().filter(|_| self.is_min_isr_set))? {
+            Value::Integer(count) => usize::try_from(count).ok(),
+            other => unreachable!("{MIN_ISR} is a number, not {other:?}"),
+        }
     }
 
     /// The effective configuration of a topic without overrides.

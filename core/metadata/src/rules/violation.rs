@@ -3,8 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
+use highwater_base::ids::BrokerId;
+
 use super::{Demand, Rule, Rules, is_exempt};
-use crate::config::{Flush, TopicConfig};
+use crate::config::{Flush, TopicConfig, TopicDefaults, topic_key};
 use crate::{Image, Partition, Topic};
 
 const BYTES_TOTAL: &str = "bytes.total.max";
@@ -34,12 +36,15 @@ pub struct Footprint {
     pub bytes: u128,
 }
 
-/// The check of one topic.
+/// The check of one topic, as one broker sees it.
 struct Inspection<'a> {
     rules: &'a Rules,
     topic: &'a Topic,
-    image: &'a Image,
-    found: Vec<Violation>,
+    defaults: &'a TopicDefaults,
+    config: &'a TopicConfig,
+    /// Names that broker, unless it is this one.
+    place: &'a str,
+    found: &'a mut Vec<Violation>,
 }
 
 impl Violation {
@@ -53,14 +58,18 @@ impl Violation {
         of_topics.chain(totals.filter_map(|rule| Self::of_total(rule, Footprint::under(image, &rule.prefix)))).collect()
     }
 
-    /// The rules that a topic breaks on its own.
+    /// The rules that a topic breaks on its own, on any broker.
     pub fn of_topic(image: &Image, topic: &Topic) -> Vec<Self> {
-        let mut inspection = Inspection { rules: image.rules(), topic, image, found: Vec::new() };
-        inspection.check_name();
-        inspection.check_partitions();
-        inspection.check_durability();
-        inspection.check_retention();
-        inspection.found
+        let mut found = Vec::new();
+        let mut inspect = |defaults: &TopicDefaults, config: &TopicConfig, place: &str| {
+            Inspection { rules: image.rules(), topic, defaults, config, place, found: &mut found }.run();
+        };
+
+        inspect(image.topic_defaults(), &topic.config, "");
+        for (broker, defaults) in image.other_defaults() {
+            inspect(defaults, &defaults.resolve(&topic.configs), &place_of(*broker));
+        }
+        found
     }
 
     /// The violation of a limit on a total by topics with this footprint.
@@ -90,6 +99,10 @@ impl Violation {
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.topic {
+            Some(topic) if self.value == "compact" => {
+                write!(f, "topic {topic} breaks the rule {}: its {}, ", self.rule, self.actual())?;
+                f.write_str("and no rule compacted.exempt=true covers it")
+            }
             Some(topic) => write!(f, "topic {topic} breaks the rule {}: its {}", self.rule, self.actual()),
             None => write!(f, "the topics break the rule {}: {}", self.rule, self.actual()),
         }
@@ -97,20 +110,22 @@ impl fmt::Display for Violation {
 }
 
 impl Footprint {
-    /// That of one topic.
-    pub fn of(topic: &Topic) -> Self {
+    /// That of one topic, on the broker where it is largest.
+    pub fn of(image: &Image, topic: &Topic) -> Self {
         if is_exempt(&topic.name) {
             return Self::default();
         }
         let replicas: usize = topic.partitions().map(|(_, partition)| factors(partition).1).sum();
-        let bytes = replica_bytes_max(&topic.config).map_or(0, |bytes| bytes * replicas as u128);
+        let elsewhere = image.other_defaults().iter().map(|(_, defaults)| defaults.resolve(&topic.configs));
+        let limits = elsewhere.chain([Arc::clone(&topic.config)]).filter_map(|config| replica_bytes_max(&config));
+        let bytes = limits.max().map_or(0, |bytes| bytes * replicas as u128);
         Self { partitions: topic.partition_count() as u64, bytes }
     }
 
     /// That of all topics with a prefix.
     pub fn under(image: &Image, prefix: &str) -> Self {
         let topics = image.topics_from(prefix).take_while(|topic| topic.name.starts_with(prefix));
-        topics.fold(Self::default(), |sum, topic| sum.replaced(Self::default(), Self::of(topic)))
+        topics.fold(Self::default(), |sum, topic| sum.replaced(Self::default(), Self::of(image, topic)))
     }
 
     /// The same total after one of its topics has changed.
@@ -141,6 +156,13 @@ impl Rules {
 }
 
 impl Inspection<'_> {
+    fn run(mut self) {
+        self.check_name();
+        self.check_partitions();
+        self.check_durability();
+        self.check_retention();
+    }
+
     fn check_name(&mut self) {
         let Some(rule) = self.rules.governing("name.pattern", &self.topic.name) else { return };
         if !matches!(&rule.demand, Demand::Pattern(pattern) if pattern.matches(&self.topic.name).unwrap_or(false)) {
@@ -155,7 +177,7 @@ impl Inspection<'_> {
         }
         self.check_least("replication.factor.min", "replication factor", |partition| factors(partition).0);
 
-        let configured = self.image.min_insync_replicas(&self.topic.configs);
+        let configured = self.defaults.min_insync_replicas(&self.topic.configs);
         self.check_least("insync.replicas.min", "min.insync.replicas", |partition| {
             // The partition's own minimum falls only when a reassignment has removed its replicas.
             let (factor, _) = factors(partition);
@@ -172,7 +194,8 @@ impl Inspection<'_> {
     }
 
     fn check_durability(&mut self) {
-        let Topic { name, config, .. } = self.topic;
+        let name = &self.topic.name;
+        let config = self.config;
         if let Some(rule) = self.rules.governing("sync.required", name) {
             self.report(rule, "flush", "page-cache", (config.flush == Flush::PageCache).into());
         }
@@ -182,7 +205,8 @@ impl Inspection<'_> {
     }
 
     fn check_retention(&mut self) {
-        let Topic { name, config, .. } = self.topic;
+        let name = &self.topic.name;
+        let config = self.config;
         let policy = config.cleanup_policy;
         if policy.compact && !policy.delete && self.rules.governing("compacted.exempt", name).is_some() {
             return;
@@ -206,23 +230,35 @@ impl Inspection<'_> {
         }
 
         // A segment expires by its newest timestamp, so one that stays open or is dated ahead keeps its records too.
-        let defaults = self.image.topic_defaults().config();
-        let ahead_ms = |config: &TopicConfig| config.message_timestamp_after_max_ms.unsigned_abs();
-        for (setting, ms, default_ms) in [
-            ("segment.ms", config.segment_ms, defaults.segment_ms),
-            ("message.timestamp.after.max.ms", ahead_ms(config), ahead_ms(defaults)),
+        for (setting, ms) in [
+            ("segment.ms", config.segment_ms),
+            ("message.timestamp.after.max.ms", config.message_timestamp_after_max_ms.unsigned_abs()),
         ] {
-            self.report(rule, setting, ms, ms.saturating_sub(limit.max(default_ms)));
+            self.report(rule, setting, ms, ms.saturating_sub(limit.max(built_in_ms(setting))));
         }
     }
 
-    /// Notes a violation, unless its excess is 0.
+    /// Notes a violation, unless its excess is 0, or no more than that on another broker.
     fn report(&mut self, rule: &Rule, setting: &'static str, value: impl ToString, excess: u64) {
-        if excess > 0 {
-            let topic = Some(Arc::clone(&self.topic.name));
-            self.found.push(Violation { topic, rule: rule.clone(), setting, value: value.to_string(), excess });
+        let is_same = |other: &Violation| other.rule == *rule && other.setting == setting;
+        if excess <= self.found.iter().find(|other| is_same(other)).map_or(0, |other| other.excess) {
+            return;
         }
+
+        let topic = Some(Arc::clone(&self.topic.name));
+        let value = value.to_string() + self.place;
+        self.found.retain(|other| !is_same(other));
+        self.found.push(Violation { topic, rule: rule.clone(), setting, value, excess });
     }
+}
+
+fn place_of(broker: Option<BrokerId>) -> String {
+    broker.map_or_else(|| " on other brokers".to_owned(), |id| format!(" on broker {}", id.0))
+}
+
+/// The default of a duration where nobody has set one.
+fn built_in_ms(key: &str) -> u64 {
+    topic_key(key).and_then(|key| key.default?.parse().ok()).expect("the key has a duration as its default")
 }
 
 /// The lower and the higher replication factor of a reassignment. It may still be cancelled, so both count.

@@ -87,7 +87,29 @@ fn no_topic_breaks_a_rule_through_its_defaults() {
 
     harness.set(RULES, "", "sync.required=true");
     assert_breaks(harness.set(BROKER, "", "log.flush=page-cache"), "topic short-a breaks the rule sync.required");
-    assert_breaks(harness.set(BROKER, "2", "log.flush=page-cache"), "sync.required");
+    assert_breaks(harness.set(BROKER, "2", "log.flush=page-cache"), "its flush is page-cache on broker 2");
+    assert_breaks(harness.set(BROKER, "", "log.roll.ms=604800001"), "its segment.ms is 604800001");
+}
+
+/// The controller checked only its own view, in which its override hid the default.
+#[test]
+fn an_override_on_one_broker_hides_no_violation_on_the_others() {
+    let mut harness = Harness::of_three_brokers();
+    assert_eq!(harness.create_one(topic("t", 1, 3)), ok());
+    assert_eq!(harness.set(BROKER, "1", "log.flush=sync"), ok());
+    assert_eq!(harness.set(BROKER, "", "log.retention.ms=-1"), ok());
+    for broker in ["1", "2"] {
+        assert_eq!(harness.set(BROKER, broker, "log.retention.ms=1000"), ok());
+    }
+
+    harness.set(RULES, "", "sync.required=true");
+    assert_breaks(harness.set(BROKER, "", "log.flush=page-cache"), "its flush is page-cache on other brokers");
+
+    harness.set(RULES, "", "retention.ms.max=1000");
+    let expected =
+        "topic t breaks the rule retention.ms.max=1000 for all topics: its retention.ms is -1 on other brokers";
+    assert_eq!(harness.violations(), [expected]);
+    assert_breaks(harness.create_one(topic("u", 1, 3)), "retention.ms.max");
 }
 
 #[test]
