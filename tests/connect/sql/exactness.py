@@ -169,9 +169,7 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
         late.result()
         it.read_until("unseen", "late")
         it.read_until("stamped", "late")
-        # MariaDB's source is at least once here.
-        if it.is_postgres:
-            expect_notes(it, "stamped", ["first", "prompt", "late"])
+        expect_notes(it, "stamped", ["first", "prompt", "late"])
 
         # Neither a restart nor another column repeats a row.
         it.worker.call("POST", "/connectors/unseen/tasks/0/restart")
@@ -180,6 +178,34 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
         it.sql("ALTER TABLE unseen ADD n int")
         it.sql("INSERT INTO unseen (note) VALUES ('last')")
         expect_notes(it, "unseen", ["first", "prompt", "late", "next", "last"])
+
+
+def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
+    """The rows of one timestamp were ordered by a digest of all columns, which was another in each query."""
+    it.create_events("noisy")
+    keys = {"mode": "timestamp", "timestamp.column.name": "at", "batch.max.rows": 2,
+            "query": "SELECT note, at, CURRENT_TIMESTAMP(6) AS loaded FROM noisy"}
+    if not it.is_postgres:
+        it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+        keys["connection.user"] = "plain"
+    it.source("noisy", keys | {"topic.prefix": "noisy"})
+
+    notes = []
+    for turn in range(3):
+        added = [f"{turn} {number}" for number in range(20)]
+        it.sql("INSERT INTO noisy (note) VALUES " + ", ".join(f"('{note}')" for note in added))
+        it.sql(f"INSERT INTO noisy (note) VALUES ('end {turn}')")
+        notes += [*added, f"end {turn}"]
+        it.read_until("noisy", f"end {turn}")
+        it.worker.call("POST", "/connectors/noisy/tasks/0/restart")
+    it.sql("INSERT INTO noisy (note) VALUES ('last')")
+    it.read_until("noisy", "last")
+    assert sorted(row["note"] for row in it.read("noisy")) == sorted([*notes, "last"])
+
+    # A limit makes the next query resume among such rows.
+    it.source("limited", keys | {"topic.prefix": "limited", "query.suffix": "LIMIT 5"})
+    wait_for("a stop", lambda: "changes at each execution" in str(it.worker.call("GET", "/connectors/limited/status")))
+    assert len({row["note"] for row in it.read("limited")}) == len(it.read("limited"))
 
 
 def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
@@ -218,4 +244,4 @@ def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
 CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
           a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted,
           a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
-          a_replica_loses_no_row_that_commits_late]
+          a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late]

@@ -8,6 +8,7 @@ mod recent;
 mod settings;
 mod tables;
 mod uncommitted;
+mod volatility;
 mod zone;
 
 use std::time::Duration;

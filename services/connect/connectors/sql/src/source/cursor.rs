@@ -48,6 +48,13 @@ pub struct Order {
     digest: Option<(usize, String)>,
 }
 
+impl Place {
+    /// The place that stands for all rows of this one's timestamp.
+    pub fn whole_timestamp(&self) -> Self {
+        Self { timestamp: self.timestamp, ..Self::default() }
+    }
+}
+
 impl Position {
     pub fn parse(offset: &Object) -> Result<Self> {
         let invalid = |name| {
@@ -122,6 +129,23 @@ impl Order {
     /// Whether a row's place depends on no other columns than its timestamp, its counter and its key.
     pub fn is_keyed(&self) -> bool {
         self.is_keyed
+    }
+
+    /// Whether a digest of all columns orders the rows of a timestamp. A query can give another one at each execution,
+    /// so reading avoids a position between such rows.
+    pub fn digests_whole_rows(&self) -> bool {
+        self.digest.is_some() && !self.is_keyed
+    }
+
+    /// For a place with such a digest, a query of its timestamp's rows: their lowest digest, and 1 if one has that place.
+    pub fn query_digests(&self, relation: &str, place: &Place) -> Option<String> {
+        let (timestamp, zone) = self.timestamp.as_ref()?;
+        let (width, digest) = self.digest.as_ref().filter(|_| !self.is_keyed)?;
+        let (_, value) = place.digest.as_ref().filter(|(stored_width, _)| stored_width == width)?;
+
+        let time = sql::print_timestamp(wall_clock_us(place.timestamp?, zone));
+        let is_at_place = format!("CASE WHEN {digest} = {} THEN 1 ELSE 0 END", self.dialect.text(value));
+        Some(format!("SELECT MIN({digest}), MAX({is_at_place}) FROM {relation} WHERE {timestamp} = '{time}'"))
     }
 
     /// The expression of the timestamp, if it is a reading of a wall clock.

@@ -24,6 +24,7 @@ use super::recent::{Past, RecentRows};
 use super::settings::Settings;
 use super::tables;
 use super::uncommitted::{self, WrittenPlaces};
+use super::volatility;
 use super::zone::LocalColumn;
 use crate::database::{Connection, Purpose, Row, Rows};
 use crate::dialect::TableName;
@@ -66,6 +67,8 @@ struct Input {
     decoder: Option<Arc<Decoder>>,
     /// Since when polls have ended before an uncommitted row, without reading any other.
     blocked_since: Option<Instant>,
+    /// The last place at which reading is known to resume rightly.
+    checked_place: Place,
 }
 
 /// What one poll reads from an input.
@@ -219,6 +222,7 @@ impl Input {
             recent: None,
             decoder: None,
             blocked_since: None,
+            checked_place: Place::default(),
         })
     }
 
@@ -228,7 +232,17 @@ impl Input {
         // The line break ends a comment.
         let relation = format!("({query}\n) t");
         let topic = settings.topic_prefix.as_str().into();
-        Ok(Self { table: None, relation, topic, partition, position, recent: None, decoder: None, blocked_since: None })
+        Ok(Self {
+            table: None,
+            relation,
+            topic,
+            partition,
+            position,
+            recent: None,
+            decoder: None,
+            blocked_since: None,
+            checked_place: Place::default(),
+        })
     }
 
     /// Describes the input, and notes its highest counter.
@@ -241,6 +255,10 @@ impl Input {
         };
         let names = self.table.as_ref().map(|table| tables::qualified_names(table, settings)).unwrap_or_default();
         let order = Order::new(settings, &names, &columns)?;
+        if self.checked_place != self.position.place {
+            volatility::check(connection, &order, &self.relation, &self.position.place).await?;
+            self.checked_place.clone_from(&self.position.place);
+        }
 
         if let Some(recent) = &mut self.recent
             && self.decoder.as_ref().is_some_and(|decoder| decoder.columns != columns)
@@ -301,7 +319,7 @@ impl Input {
     async fn read(
         &mut self,
         scan: &Scan,
-        (connection, dirty_connection): (&mut Connection, Option<&mut Connection>),
+        (connection, mut dirty_connection): (&mut Connection, Option<&mut Connection>),
         settings: &Settings,
         batches: &Sender<SourceBatch>,
         warnings: &Warnings,
@@ -314,18 +332,25 @@ impl Input {
             bound.timestamp = column.safe_bound(bound.timestamp, connection, warnings).await?;
         }
 
-        let query =
-            |columns| format!("{} {}", order.query(&self.relation, columns, &self.position, bound), settings.suffix);
-        let rows = connection.stream(&query(&decoder.columns)).await?;
+        let query = |columns, bound| {
+            format!("{} {}", order.query(&self.relation, columns, &self.position, bound), settings.suffix)
+        };
+        let mut blocked_timestamp = None;
+        if let Some(dirty) = dirty_connection.take_if(|_| order.digests_whole_rows()) {
+            blocked_timestamp = uncommitted::first_timestamp(connection, dirty, &query(&[], bound), order).await?;
+            bound.timestamp = blocked_timestamp.unwrap_or(bound.timestamp);
+        }
+
+        let rows = connection.stream(&query(&decoder.columns, bound)).await?;
         let mut written = match dirty_connection {
-            Some(connection) => Some(WrittenPlaces::read(connection, &query(&[]), order).await?),
+            Some(connection) => Some(WrittenPlaces::read(connection, &query(&[], bound), order).await?),
             None => None,
         };
 
         let start = self.position.clone();
         self.send_rows(rows, written.as_mut(), scan, settings, batches).await?;
 
-        let is_blocked = written.is_some_and(|written| !written.is_done());
+        let is_blocked = blocked_timestamp.is_some() || written.is_some_and(|written| !written.is_done());
         let earlier_since = self.blocked_since.filter(|_| self.position == start);
         self.blocked_since = is_blocked.then(|| earlier_since.unwrap_or_else(Instant::now));
         Ok(())
@@ -360,9 +385,11 @@ impl Input {
             let is_boundary = place != last_place || settings.is_bulk();
             let batch_rows = batch.records.len() + batch.unreadable.len();
             let is_full = batch_rows >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX;
-            if is_full || (is_boundary && batch_rows >= settings.batch_rows) {
-                let rows_read = (!is_boundary).then_some(rows_at_place);
-                self.position = Position { place: last_place.clone(), rows_read };
+            let ends_timestamp = order.digests_whole_rows() && place.timestamp != last_place.timestamp;
+            let may_end = if order.digests_whole_rows() { ends_timestamp } else { is_boundary };
+            if is_full || (may_end && batch_rows >= settings.batch_rows) {
+                let place = if ends_timestamp { last_place.whole_timestamp() } else { last_place.clone() };
+                self.position = Position { place, rows_read: (!is_boundary).then_some(rows_at_place) };
                 let offsets = self.offsets(settings);
                 send(batches, SourceBatch { offsets, has_more: true, ..std::mem::take(&mut batch) }).await;
                 bytes = 0;
@@ -456,7 +483,7 @@ fn final_place(last: Place, settings: &Settings) -> Place {
     if settings.uses_counter || !settings.suffix.is_empty() {
         return last;
     }
-    Place { timestamp: last.timestamp, ..Place::default() }
+    last.whole_timestamp()
 }
 
 fn behind_by(time: Duration) -> SourceBatch {

@@ -120,14 +120,21 @@ impl RecentRows {
 
     /// Notes that a row is sent.
     pub fn insert(&mut self, place: Place) {
+        if !self.is_keyed && self.floor.covers(&place) {
+            return;
+        }
         let index = self.places.partition_point(|other| *other <= place);
         self.places.insert(index, place);
 
-        while self.places.len() > self.capacity
-            && let Some(place) = self.places.pop_front()
-        {
-            self.floor = Position { place, rows_read: None };
+        if self.places.len() > self.capacity {
+            self.floor = self.position_after(&self.places[0]);
+            self.places.drain(..self.places.partition_point(|place| self.floor.covers(place)));
         }
+    }
+
+    /// A digest of all columns can change, so it cannot divide the rows of a timestamp.
+    fn position_after(&self, place: &Place) -> Position {
+        Position { place: if self.is_keyed { place.clone() } else { place.whole_timestamp() }, rows_read: None }
     }
 
     /// Whether a row has to be sent, after [`Self::find_late`].
@@ -156,6 +163,7 @@ impl RecentRows {
 
     /// Compares the places with the input's if that is due. Returns the position before the first row that was not sent.
     pub async fn find_late(&mut self, past: Past<'_>, connection: &mut Connection) -> Result<Option<Position>> {
+        self.is_keyed = past.order.is_keyed();
         if let Some(sections) = self.stored.take() {
             self.restore(&sections, past.read(&self.floor, &[], connection).await?).await?;
         } else if Instant::now() < self.next_comparison || self.floor == *past.position {
@@ -174,10 +182,15 @@ impl RecentRows {
             }
         }
 
-        self.is_keyed = past.order.is_keyed();
         self.grown = grown_timestamps(&self.places, remaining.iter().chain(&unknown));
         let (late, changed): (Vec<_>, Vec<_>) = unknown.into_iter().partition(|place| self.may_be_late(place));
-        let first_late = late.into_iter().next().map(|place| Position { place, rows_read: Some(0) });
+        let first_late = late.into_iter().next().map(|mut place| {
+            // The next query may give that row a lower digest.
+            if let Some((_, digest)) = place.digest.as_mut().filter(|_| !self.is_keyed) {
+                digest.clear();
+            }
+            Position { place, rows_read: Some(0) }
+        });
         remaining.extend(changed);
 
         // A row that was deleted or has moved on must not count for a late one after a restart.
@@ -210,9 +223,10 @@ impl RecentRows {
         let mut start = 0;
         for distance in SECTION_DISTANCES {
             let Some(last) = self.places.iter().nth_back(distance) else { continue };
-            let end = self.places.partition_point(|place| place <= last);
-            sections.push(Section { end: Position { place: last.clone(), rows_read: None }, rows: end - start });
-            start = end;
+            let end = self.position_after(last);
+            let next = self.places.partition_point(|place| end.covers(place));
+            sections.push(Section { end, rows: next - start });
+            start = next;
         }
 
         sections.push(Section { end: position.clone(), rows: self.places.len() - start });

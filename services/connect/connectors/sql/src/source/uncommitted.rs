@@ -22,6 +22,28 @@ pub async fn connect(context: &Context) -> Result<Connection> {
     Ok(connection)
 }
 
+/// The first timestamp that has an uncommitted row, by a query that selects only places. It compares no digests, which
+/// can differ between two executions.
+pub async fn first_timestamp(
+    connection: &mut Connection,
+    dirty_connection: &mut Connection,
+    query: &str,
+    order: &Order,
+) -> Result<Option<i64>> {
+    let mut committed = connection.stream(query).await?;
+    let mut written = WrittenPlaces::read(dirty_connection, query, order).await?;
+
+    while let Some(row) = committed.next().await? {
+        let timestamp = order.place(&row, 0)?.timestamp;
+        if written.next_timestamp() == timestamp {
+            written.advance().await?;
+        } else if written.next_timestamp() < timestamp {
+            break;
+        }
+    }
+    Ok(written.next_timestamp())
+}
+
 impl<'a> WrittenPlaces<'a> {
     /// Starts a query that selects only places. It should follow the poll's own, or deleted rows seem uncommitted.
     pub async fn read(connection: &'a mut Connection, query: &str, order: &'a Order) -> Result<Self> {
@@ -42,6 +64,10 @@ impl<'a> WrittenPlaces<'a> {
     /// Whether every written row is passed.
     pub fn is_done(&self) -> bool {
         self.next.is_none()
+    }
+
+    fn next_timestamp(&self) -> Option<i64> {
+        self.next.as_ref()?.timestamp
     }
 
     async fn advance(&mut self) -> Result<()> {
