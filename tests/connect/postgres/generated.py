@@ -22,8 +22,7 @@ def generated_columns_break_no_update(it: Capture) -> None:
         create_table(it, table, column)
     it.sql("CREATE TABLE keyed (n int, id int GENERATED ALWAYS AS (2 * n) STORED PRIMARY KEY);"
            "INSERT INTO keyed VALUES (1)")
-    it.start({"column.exclude.list": ".*virtual.twice", "incomplete.tables": ".*virtual",
-              "column.publish.list": ".*stored.twice"})
+    it.start({"column.exclude.list": ".*virtual.twice", "incomplete.tables": ".*virtual"})
     it.expect("keyed", [("r", 2)])
 
     it.sql(f"ALTER TABLE gets_stored ADD {STORED}; ALTER TABLE gets_virtual ADD {VIRTUAL}")

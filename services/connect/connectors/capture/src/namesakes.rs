@@ -2,20 +2,30 @@
 //! the place of an excluded one, in a table that is otherwise alike, counts as one too.
 //!
 //! No log says where a table's rows come from, so it may be in a copy that the connector has not recognized. Unrelated
-//! tables share names too, so the operator decides.
+//! tables share names too.
 //!
+//! * A namesake in a table that is unlike the original is published on [probation], which ends in its acceptance.
+//! * A key has all its columns, so an excluded column of a new key counts as a namesake too.
 //! * The namesakes that exist at the first start are *accepted*, and so are those in later tables of their kind. After a
 //!   reset of the offsets none is, since the task may have stopped at one.
 //! * A column that is left out only for its origin is *withheld*. A reset of the offsets would forget that origin.
 //! * Each of both has an offset.
 
+mod excluded;
+mod probation;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use highwater_connect_api::{
-    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
+    Error, Object, Record, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
 };
 
+pub use self::excluded::ExcludedNames;
+use self::excluded::have_related_names;
+use self::probation::Probation;
+pub use self::probation::ValueSearch;
 use crate::{Common, is_plain};
 
 /// The fields of a source partition: that with the connector's prefix, and that with the column.
@@ -38,6 +48,30 @@ pub struct Namesakes {
     known: RefCell<Known>,
 }
 
+/// The names of one table's columns.
+pub struct TableColumns<'a> {
+    /// `NAMESPACE.TABLE`.
+    pub table: String,
+    /// All of them.
+    pub all: Vec<&'a str>,
+    /// Those in the values of its records.
+    pub published: Vec<&'a str>,
+    /// Those in the keys.
+    pub key: Vec<&'a str>,
+    /// Those that are computed from the others.
+    pub generated: Vec<&'a str>,
+}
+
+/// A column that may be the copy of an excluded one.
+struct Namesake<'a> {
+    name: &'a str,
+    /// With its table.
+    column: String,
+    origin: String,
+    /// Whether only the name suggests a copy.
+    is_unrelated: bool,
+}
+
 /// Columns are qualified by their tables.
 #[derive(Default)]
 struct Known {
@@ -45,25 +79,9 @@ struct Known {
     /// With whether it has had its warning.
     accepted: BTreeMap<String, bool>,
     withheld: BTreeSet<String>,
+    probations: BTreeMap<String, Probation>,
     /// The offsets that are not yet in a batch.
     unstored: Vec<SourceOffset>,
-}
-
-/// The unqualified names that excluded columns have or had. Case is ignored.
-#[derive(Default)]
-pub struct ExcludedNames {
-    /// By name, the `NAMESPACE.TABLE.COLUMN` under which the exclude list has the column.
-    origins: BTreeMap<String, String>,
-    /// The tables that have or had an excluded column, by qualified name.
-    originals: BTreeMap<String, Original>,
-}
-
-/// The columns of a table with an excluded one, in lower case.
-#[derive(Default)]
-struct Original {
-    published: BTreeSet<String>,
-    /// The origin of each.
-    excluded: BTreeMap<String, String>,
 }
 
 impl Namesakes {
@@ -112,7 +130,7 @@ impl Namesakes {
     pub fn survey<'a>(
         &self,
         common: &Common,
-        tables: impl Iterator<Item = (String, Vec<&'a str>)>,
+        tables: impl Iterator<Item = TableColumns<'a>>,
         was_reset: bool,
         excluded: &ExcludedNames,
     ) {
@@ -120,10 +138,13 @@ impl Namesakes {
             return;
         }
 
-        if !was_reset {
-            let namesakes = tables.flat_map(|(table, columns)| self.find(&table, &columns, &columns, excluded));
-            for (column, _) in namesakes {
-                if common.columns.allows(&column) && !self.known.borrow().accepted.contains_key(&column) {
+        for table in tables.filter(|_| !was_reset) {
+            let namesakes = self.find(&table, excluded).into_iter().map(|namesake| namesake.column);
+            let keys = table.key.iter().map(|name| format!("{}.{name}", table.table));
+            let excluded_keys = keys.filter(|column| !common.columns.allows(column)).map(|column| in_key(&column));
+
+            for column in namesakes.filter(|column| common.columns.allows(column)).chain(excluded_keys) {
+                if !self.known.borrow().accepted.contains_key(&column) {
                     self.accept(column, false);
                 }
             }
@@ -135,45 +156,62 @@ impl Namesakes {
         known.is_surveyed = true;
     }
 
-    /// Checks those of a table's `columns` that it is about to publish.
+    /// Checks the columns that a table is about to publish in a topic.
     ///
     /// # Errors
-    /// One of them is a new namesake.
+    /// One of them is a new namesake whose values cannot clear it.
     pub fn check(
         &self,
         common: &Common,
-        table: &str,
-        columns: &[&str],
-        published: &[&str],
-        key: &[&str],
+        topic: &Arc<str>,
+        table: &TableColumns<'_>,
         excluded: &ExcludedNames,
     ) -> Result<()> {
-        for name in published {
-            self.set_withheld(format!("{table}.{name}"), false);
+        for name in &table.published {
+            self.set_withheld(format!("{}.{name}", table.table), false);
         }
+        self.check_key(common, table)?;
 
-        for (column, origin) in self.find(table, columns, published, excluded) {
+        for Namesake { name, column, origin, is_unrelated } in self.find(table, excluded) {
             let has_warned = self.known.borrow().accepted.get(&column).copied();
             if has_warned == Some(true) || is_published(common, &column) {
                 continue;
             }
-
-            let problem = format!("column {column} may be a copy of the excluded {origin}");
             if has_warned.is_some() || !self.known.borrow().is_surveyed {
-                let message = format!(
-                    "The {problem}, and is published. If it is one, add it to column.exclude.list, and remove its \
-                     values from the topic and the sinks. Then acknowledge this warning."
-                );
-                self.warnings.raise_lasting(WarningKind::Other, &format!("published {column}"), message);
-                self.accept(column, true);
-            } else if !self.has_accepted_sibling(&column, &origin) {
-                let remedy = match key.iter().any(|name| column == format!("{table}.{name}")) {
-                    true => "If it is, exclude its table, since keys have all their columns",
-                    false => "If it is, add it to column.exclude.list",
-                };
-                return Err(Error::config(format_args!("the {problem}"))
-                    .with_remedy(format_args!("{remedy}. Otherwise add it to column.publish.list.")));
+                self.accept_with_warning(column, &origin);
+                continue;
             }
+            if !is_sibling(&column, &origin) && self.has_accepted_sibling(&column) {
+                continue;
+            }
+
+            // The text of an encoded value is not the database's.
+            if !is_unrelated || common.config.string("binary.handling.mode") != "bytes" {
+                return Err(suspicion(&column, &origin));
+            }
+            let holders = excluded.holders(&column, &origin);
+            let field = common.field_name(name);
+            let probation = Probation { topic: Arc::clone(topic), field, origin, holders, compared_values: 0 };
+            self.known.borrow_mut().probations.entry(column).or_insert(probation);
+        }
+        Ok(())
+    }
+
+    /// Compares the values of the namesakes on probation, before these records are published.
+    ///
+    /// # Errors
+    /// One may be an excluded value, or the database is unavailable.
+    pub async fn check_values(&mut self, records: &[Record], database: &mut impl ValueSearch) -> Result<()> {
+        for (column, probation) in &mut self.known.get_mut().probations {
+            if probation.suspects(records, database).await? {
+                return Err(suspicion(column, &probation.origin));
+            }
+        }
+
+        let cleared: Vec<_> =
+            self.known.get_mut().probations.extract_if(.., |_, probation| probation.is_over()).collect();
+        for (column, _) in cleared {
+            self.accept(column, true);
         }
         Ok(())
     }
@@ -199,29 +237,61 @@ impl Namesakes {
         std::mem::take(&mut self.known.get_mut().unstored)
     }
 
-    /// The qualified namesakes among `candidates`, each with its origin.
-    fn find(
-        &self,
-        table: &str,
-        columns: &[&str],
-        candidates: &[&str],
-        excluded: &ExcludedNames,
-    ) -> Vec<(String, String)> {
-        let substitutes = excluded.substitutes(table, &columns.iter().map(|name| name.to_lowercase()).collect());
-        let known = [&excluded.origins, &self.listed.origins, &substitutes];
-        let namesake = |name: &&str| {
-            let lower = name.to_lowercase();
-            let origin = known.iter().find_map(|origins| origins.get(&lower).or(origins.get(stem(&lower))))?;
-            Some((format!("{table}.{name}"), origin.clone()))
-        };
-        candidates.iter().filter_map(namesake).collect()
+    /// Fails at an excluded column in a key, unless it was there at the first start, or the user has put it there.
+    fn check_key(&self, common: &Common, table: &TableColumns<'_>) -> Result<()> {
+        let is_checked = self.known.borrow().is_surveyed && common.config.is_set("column.exclude.list");
+        if !is_checked || common.key_columns(&table.table).is_some() {
+            return Ok(());
+        }
+
+        for name in table.key.iter().filter(|name| !table.published.contains(name)) {
+            let column = format!("{}.{name}", table.table);
+            if !self.has_accepted_sibling(&in_key(&column)) && !is_published(common, &column) {
+                return Err(Error::config(format_args!("the keys would have the excluded column {column}")).with_remedy(
+                    "Exclude its table, choose another key with message.key.columns, or add it to column.publish.list.",
+                ));
+            }
+        }
+        Ok(())
     }
 
-    /// Whether the column is accepted in another partition, tenant or version of its table.
-    fn has_accepted_sibling(&self, column: &str, origin: &str) -> bool {
-        let own = without_variant(column);
-        let is_sibling = |other: &str| without_namespace(&without_variant(other)) == without_namespace(&own);
-        !is_sibling(origin) && self.known.borrow().accepted.keys().any(|accepted| is_sibling(accepted))
+    /// The namesakes among a table's published columns.
+    fn find<'a>(&self, table: &TableColumns<'a>, excluded: &ExcludedNames) -> Vec<Namesake<'a>> {
+        let substitutes =
+            excluded.substitutes(&table.table, &table.all.iter().map(|name| name.to_lowercase()).collect());
+        // A generated column reveals only what its own table has.
+        let may_be_copy = |name: &&&str| excluded.has_table(&table.table) || !table.generated.contains(name);
+
+        let mut namesakes = Vec::new();
+        for name in table.published.iter().filter(may_be_copy) {
+            let replaced = substitutes.get(&name.to_lowercase());
+            let Some(origin) = excluded.origin_of(name).or(self.listed.origin_of(name)).or(replaced) else { continue };
+
+            let original = origin.rsplit_once('.').map_or("", |(table, _)| table);
+            let is_unrelated =
+                replaced.is_none() && !excluded.has_table(&table.table) && !have_related_names(original, &table.table);
+            namesakes.push(Namesake {
+                name,
+                column: format!("{}.{name}", table.table),
+                origin: origin.clone(),
+                is_unrelated,
+            });
+        }
+        namesakes
+    }
+
+    /// Whether the column is accepted, also in another partition, tenant or version of its table.
+    fn has_accepted_sibling(&self, column: &str) -> bool {
+        self.known.borrow().accepted.keys().any(|accepted| is_sibling(column, accepted))
+    }
+
+    fn accept_with_warning(&self, column: String, origin: &str) {
+        let message = format!(
+            "The column {column} may be a copy of the excluded {origin}, and is published. If it is one, add it to \
+             column.exclude.list, and remove its values from the topic and the sinks. Then acknowledge this warning."
+        );
+        self.warnings.raise_lasting(WarningKind::Other, &format!("published {column}"), message);
+        self.accept(column, true);
     }
 
     fn accept(&self, column: String, has_warned: bool) {
@@ -236,54 +306,18 @@ impl Namesakes {
     }
 }
 
-impl ExcludedNames {
-    /// Adds a name. `origin` is the `NAMESPACE.TABLE.COLUMN` under which the exclude list has the column.
-    pub fn insert(&mut self, name: &str, origin: &str) {
-        self.origins.insert(name.to_lowercase(), origin.to_owned());
-    }
-
-    /// Notes a table's present columns, each with its origin if it is excluded.
-    pub fn insert_table<'a>(&mut self, table: &str, columns: impl IntoIterator<Item = (&'a str, Option<String>)>) {
-        let mut original = Original::default();
-        for (name, origin) in columns {
-            if let Some(origin) = origin {
-                original.excluded.insert(name.to_lowercase(), origin);
-            } else {
-                original.published.insert(name.to_lowercase());
-            }
-        }
-
-        // A table without any may be the very copy that has replaced its original.
-        if !original.excluded.is_empty() {
-            self.originals.insert(table.to_owned(), original);
-        }
-    }
-
-    /// The columns that a table has in place of an excluded one of a similar table, with the origin of that.
-    fn substitutes(&self, table: &str, columns: &BTreeSet<String>) -> BTreeMap<String, String> {
-        let mut substitutes = BTreeMap::new();
-        for (name, original) in &self.originals {
-            let missing = original.excluded.iter().find(|(column, _)| !columns.contains(*column));
-            if let Some((_, origin)) = missing
-                && original.resembles(columns, have_related_names(name, table))
-            {
-                substitutes.extend(columns.difference(&original.published).map(|new| (new.clone(), origin.clone())));
-            }
-        }
-        substitutes
-    }
+fn suspicion(column: &str, origin: &str) -> Error {
+    Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
+        .with_remedy("If it is, add it to column.exclude.list. Otherwise add it to column.publish.list.")
 }
 
-impl Original {
-    fn resembles(&self, columns: &BTreeSet<String>, has_related_name: bool) -> bool {
-        let common = self.published.intersection(columns).count();
-        if has_related_name {
-            2 * common > self.published.len()
-        } else {
-            // Nearly all tables have a column `id`.
-            common == self.published.len() && common > 1
-        }
-    }
+/// The name under which an excluded column is accepted in a key.
+fn in_key(column: &str) -> String {
+    format!("{column} in the key")
+}
+
+fn is_sibling(column: &str, other: &str) -> bool {
+    without_namespace(&without_variant(column)) == without_namespace(&without_variant(other))
 }
 
 fn is_published(common: &Common, column: &str) -> bool {
@@ -314,34 +348,4 @@ fn flag(name: &str, value: bool) -> Object {
 
 fn column_of(partition: &SourcePartition, [_, field]: Fields) -> Option<String> {
     partition.fields().get(field)?.as_str().map(str::to_owned)
-}
-
-/// Whether one table's name, without its namespace, contains the other's.
-fn have_related_names(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(without_namespace);
-    one.contains(other) || other.contains(one)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_similar_table_without_the_excluded_column_has_a_substitute() {
-        let mut excluded = ExcludedNames::default();
-        let pin = ("pin", Some("db.users.pin".to_owned()));
-        excluded.insert_table("db.users", [("id", None), ("name", None), ("mail", None), pin]);
-
-        for (table, columns, expected) in [
-            ("db.users", "id name mail code", "code"),
-            ("db._users_new", "id name code", "code"),
-            ("archive.people", "id name mail code", "code"),
-            ("db.users_new", "id name mail pin age", ""),
-            ("db.users_roles", "id role", ""),
-            ("db.cities", "id name code", ""),
-        ] {
-            let found = excluded.substitutes(table, &columns.split(' ').map(str::to_owned).collect());
-            assert_eq!(found.into_keys().collect::<String>(), expected, "{table}");
-        }
-    }
 }

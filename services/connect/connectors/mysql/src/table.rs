@@ -2,7 +2,7 @@
 
 use highwater_connect_api::model::{Field, SchemaBuilder, Value};
 use highwater_connect_api::{Data, Error, Record, Result, WarningKind};
-use highwater_connect_capture::{Collection, Common};
+use highwater_connect_capture::{Collection, Common, TableColumns};
 
 use crate::envelope::{Provenance, Sources};
 use crate::online_migration::originals;
@@ -130,13 +130,14 @@ impl Table {
             return Ok(());
         }
 
-        let columns: Vec<_> = self.definition.columns.iter().map(|column| column.name.as_str()).collect();
+        let mut columns = column_names(&self.name, &self.definition);
         // The server fills a generated key itself.
-        let published: Vec<_> =
-            self.value_columns.iter().map(|index| columns[*index]).filter(|name| *name != ROW_ID).collect();
-        let key: Vec<_> = self.key_columns.iter().map(|index| columns[*index]).collect();
-        let common = &shared.settings.common;
-        shared.namesakes.check(common, &self.qualified_name, &columns, &published, &key, &shared.excluded_names)
+        let names = |indexes: &[usize]| -> Vec<_> {
+            indexes.iter().map(|index| columns.all[*index]).filter(|name| *name != ROW_ID).collect()
+        };
+        columns.published = names(&self.value_columns);
+        columns.key = names(&self.key_columns);
+        shared.namesakes.check(&shared.settings.common, &self.collection.topic, &columns, &shared.excluded_names)
     }
 
     fn check_field_names(&self, common: &Common) -> Result<()> {
@@ -190,4 +191,11 @@ fn key_columns(common: &Common, table: &str, definition: &TableDefinition) -> Re
             .with_remedy("Correct the names, or remove the table from the key."));
     }
     Ok(key)
+}
+
+/// The names of a table's columns, as if none were excluded.
+pub fn column_names<'a>(name: &TableName, definition: &'a TableDefinition) -> TableColumns<'a> {
+    let all: Vec<_> = definition.columns.iter().map(|column| column.name.as_str()).collect();
+    let key = definition.primary_key().into_iter().map(|index| all[index]).collect();
+    TableColumns { table: name.to_string(), published: all.clone(), key, generated: Vec::new(), all }
 }

@@ -57,8 +57,7 @@ impl Capture {
         }
 
         let captured = shared.history.catalog().tables().filter(|(name, _)| shared.settings.captures(name));
-        let tables = captured
-            .map(|(name, table)| (name.to_string(), table.columns.iter().map(|column| column.name.as_str()).collect()));
+        let tables = captured.map(|(name, table)| crate::table::column_names(name, table));
         let was_reset = stored.is_none() && shared.incremental.was_reset();
         shared.namesakes.survey(&shared.settings.common, tables, was_reset, &shared.excluded_names);
 
@@ -102,6 +101,7 @@ impl Capture {
         self.maybe_check_definitions().await?;
         self.shared.maybe_report_coverage();
         self.shared.incremental.check_topics(&batch.records)?;
+        self.shared.namesakes.check_values(&batch.records, &mut self.shared.connection).await?;
 
         if self.offset.snapshot.is_none() {
             self.shared.streamed.retain(|_| false);

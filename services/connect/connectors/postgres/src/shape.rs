@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use highwater_connect_api::Result;
+use highwater_connect_capture::TableColumns;
 use highwater_connect_net::postgres::quote;
 use serde::{Deserialize, Serialize};
 
@@ -167,6 +168,24 @@ impl Shape {
     /// The columns that identify a row in every change.
     pub fn key(&self) -> &[i16] {
         if self.identity.is_empty() { &self.primary_key } else { &self.identity }
+    }
+
+    /// The names of the generated columns.
+    pub fn generated(&self) -> Vec<&str> {
+        self.columns.iter().filter(|column| column.expression.is_some()).map(|column| column.name.as_str()).collect()
+    }
+
+    /// The names of its columns, for a survey of namesakes.
+    pub fn column_names(&self) -> TableColumns<'_> {
+        let all: Vec<_> = self.streamed().map(|column| column.name.as_str()).collect();
+        let key = self.primary_key.iter().chain(&self.identity).filter_map(|number| self.column(*number));
+        TableColumns {
+            table: self.qualified_name(),
+            published: all.clone(),
+            key: key.map(|column| column.name.as_str()).collect(),
+            generated: self.generated(),
+            all,
+        }
     }
 
     /// Why changes cannot be sent with the table's primary key.

@@ -11,7 +11,7 @@ mod layout;
 
 use highwater_connect_api::model::{Field, SchemaBuilder, Type, Value};
 use highwater_connect_api::{Data, Error, Header, Object, Result, WarningKind, Warnings};
-use highwater_connect_capture::{Collection, StreamedRows, hints};
+use highwater_connect_capture::{Collection, StreamedRows, TableColumns, hints};
 
 use self::layout::Layout;
 use crate::catalog::{self, Definition};
@@ -89,6 +89,7 @@ impl Table {
             value: Vec::new(),
         };
         table.add_columns(&layout, &description.types, shared);
+        table.objection = table.check_names(description.shape.as_ref(), shared).err();
         table.build_schemas();
         if settings.accepts_gaps(&table.name()) {
             table.rounded_key.clear();
@@ -160,13 +161,22 @@ impl Table {
         }
         self.key.sort_by_key(|column| key.iter().position(|index| *index == column.index));
 
-        let columns: Vec<_> = layout.relation.columns.iter().map(|column| column.name.as_str()).collect();
-        let published: Vec<_> = self.value.iter().map(|column| columns[column.index]).collect();
-        let key: Vec<_> = self.key.iter().map(|column| columns[column.index]).collect();
-        let namesake =
-            shared.namesakes.check(common, &self.name(), &columns, &published, &key, &shared.history.excluded_names);
-        self.objection = namesake.and(common.check_field_names(self.name(), published.into_iter())).err();
         self.report_omitted(&omitted);
+    }
+
+    fn check_names(&self, shape: Option<&Shape>, shared: &Shared) -> Result<()> {
+        let all: Vec<_> = self.relation.columns.iter().map(|column| column.name.as_str()).collect();
+        let columns = TableColumns {
+            table: self.name(),
+            published: self.value.iter().map(|column| all[column.index]).collect(),
+            key: self.key.iter().map(|column| all[column.index]).collect(),
+            generated: shape.map(Shape::generated).unwrap_or_default(),
+            all,
+        };
+
+        let common = &shared.settings.common;
+        shared.namesakes.check(common, &self.collection.topic, &columns, &shared.history.excluded_names)?;
+        common.check_field_names(self.name(), columns.published.into_iter())
     }
 
     fn report_omitted(&self, omitted: &[String]) {

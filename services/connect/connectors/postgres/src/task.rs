@@ -27,6 +27,7 @@ use crate::offset::{Offset, Partial};
 use crate::pgoutput::Lsn;
 use crate::publication::Publications;
 use crate::settings::{Settings, SnapshotMode};
+use crate::shape::Shape;
 use crate::snapshot::{self, Chunks, Progress, Slice, View};
 use crate::stream::{self, Lookahead, Stream};
 use crate::survey::{self, Survey};
@@ -121,9 +122,7 @@ impl Capture {
         // Without a stream there is no history of tables, and none is newer than the snapshot.
         if shared.streams() {
             let Shared { history, settings, namesakes, incremental, .. } = &shared;
-            let tables = history
-                .shapes()
-                .map(|shape| (shape.qualified_name(), shape.streamed().map(|column| column.name.as_str()).collect()));
+            let tables = history.shapes().map(Shape::column_names);
             namesakes.survey(
                 &settings.common,
                 tables,
@@ -260,6 +259,7 @@ impl Capture {
         let was_caught_up = self.is_caught_up;
         let has_more = self.read(&mut batch).await?;
         self.shared.incremental.check_topics(&batch.records)?;
+        self.shared.namesakes.check_values(&batch.records, &mut self.shared.connection).await?;
 
         let is_stuck = self.offset.snapshot.as_ref().is_some_and(|progress| progress.open_slices() >= SLICES_MAX);
         if is_stuck && self.is_caught_up && !was_caught_up {

@@ -1,0 +1,132 @@
+//! The excluded columns of a database: the names that they have had, and the tables that have them now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{stem, without_namespace};
+
+/// The unqualified names that excluded columns have or had. Case is ignored.
+#[derive(Default)]
+pub struct ExcludedNames {
+    /// By name, the `NAMESPACE.TABLE.COLUMN` under which the exclude list has the column.
+    origins: BTreeMap<String, String>,
+    /// The tables that have or had an excluded column, by qualified name.
+    originals: BTreeMap<String, Original>,
+}
+
+/// The columns of a table with an excluded one, in lower case.
+#[derive(Default)]
+struct Original {
+    published: BTreeSet<String>,
+    /// For each, its name as it is written, and its origin.
+    excluded: BTreeMap<String, (String, String)>,
+}
+
+impl ExcludedNames {
+    /// Adds a name. `origin` is the `NAMESPACE.TABLE.COLUMN` under which the exclude list has the column.
+    pub fn insert(&mut self, name: &str, origin: &str) {
+        self.origins.insert(name.to_lowercase(), origin.to_owned());
+    }
+
+    /// Notes a table's present columns, each with its origin if it is excluded.
+    pub fn insert_table<'a>(&mut self, table: &str, columns: impl IntoIterator<Item = (&'a str, Option<String>)>) {
+        let mut original = Original::default();
+        for (name, origin) in columns {
+            if let Some(origin) = origin {
+                original.excluded.insert(name.to_lowercase(), (name.to_owned(), origin));
+            } else {
+                original.published.insert(name.to_lowercase());
+            }
+        }
+
+        // A table without any may be the very copy that has replaced its original.
+        if !original.excluded.is_empty() {
+            self.originals.insert(table.to_owned(), original);
+        }
+    }
+
+    /// The origin of the excluded column that has a name, or its stem.
+    pub(super) fn origin_of(&self, name: &str) -> Option<&String> {
+        let lower = name.to_lowercase();
+        self.origins.get(&lower).or(self.origins.get(stem(&lower)))
+    }
+
+    /// Whether a table has an excluded column.
+    pub(super) fn has_table(&self, table: &str) -> bool {
+        self.originals.contains_key(table)
+    }
+
+    /// The tables and columns that hold the values of an origin, or of any other that has its name or that of `column`.
+    pub(super) fn holders(&self, column: &str, origin: &str) -> BTreeSet<(String, String)> {
+        let unqualified = |name: &str| name.rsplit('.').next().unwrap_or(name).to_lowercase();
+        let names = [unqualified(column), unqualified(origin)];
+
+        let mut holders = BTreeSet::new();
+        for (table, original) in &self.originals {
+            for (lower, (name, origin)) in &original.excluded {
+                if names.contains(lower) || names.contains(&unqualified(origin)) {
+                    holders.insert((table.clone(), name.clone()));
+                }
+            }
+        }
+
+        // That table need not be captured.
+        holders.extend(origin.rsplit_once('.').map(|(table, name)| (table.to_owned(), name.to_owned())));
+        holders
+    }
+
+    /// The columns that a table has in place of an excluded one of a similar table, with the origin of that.
+    pub(super) fn substitutes(&self, table: &str, columns: &BTreeSet<String>) -> BTreeMap<String, String> {
+        let mut substitutes = BTreeMap::new();
+        for (name, original) in &self.originals {
+            let missing = original.excluded.iter().find(|(column, _)| !columns.contains(*column));
+            if let Some((_, (_, origin))) = missing
+                && original.resembles(columns, have_related_names(name, table))
+            {
+                substitutes.extend(columns.difference(&original.published).map(|new| (new.clone(), origin.clone())));
+            }
+        }
+        substitutes
+    }
+}
+
+impl Original {
+    fn resembles(&self, columns: &BTreeSet<String>, has_related_name: bool) -> bool {
+        let common = self.published.intersection(columns).count();
+        if has_related_name {
+            2 * common > self.published.len()
+        } else {
+            // Nearly all tables have a column `id`.
+            common == self.published.len() && common > 1
+        }
+    }
+}
+
+/// Whether one table's name, without its namespace, contains the other's.
+pub(super) fn have_related_names(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(without_namespace);
+    one.contains(other) || other.contains(one)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_similar_table_without_the_excluded_column_has_a_substitute() {
+        let mut excluded = ExcludedNames::default();
+        let pin = ("pin", Some("db.users.pin".to_owned()));
+        excluded.insert_table("db.users", [("id", None), ("name", None), ("mail", None), pin]);
+
+        for (table, columns, expected) in [
+            ("db.users", "id name mail code", "code"),
+            ("db._users_new", "id name code", "code"),
+            ("archive.people", "id name mail code", "code"),
+            ("db.users_new", "id name mail pin age", ""),
+            ("db.users_roles", "id role", ""),
+            ("db.cities", "id name code", ""),
+        ] {
+            let found = excluded.substitutes(table, &columns.split(' ').map(str::to_owned).collect());
+            assert_eq!(found.into_keys().collect::<String>(), expected, "{table}");
+        }
+    }
+}
