@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use highwater_client::{Error, Serde, SerdeError};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::model::Codec;
-use highwater_formats::registry_client::{Call, Definition, ErrorCode, encryption_refusal};
+use highwater_formats::registry_client::{Call, Definition, ErrorCode, RulesCheck, encryption_refusal};
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_serdes::{Form, json};
 use highwater_text::without_bom;
@@ -42,6 +42,7 @@ pub struct Format {
     definition: Definition,
     schema: ParsedSchema,
     encoder: OnceLock<Encoder>,
+    rules_check: RulesCheck,
     writers: Mutex<BTreeMap<SchemaRef, WriterSchema>>,
 }
 
@@ -72,6 +73,7 @@ impl Format {
             definition: Definition::new(schema_type, text.to_owned()),
             schema,
             encoder: OnceLock::new(),
+            rules_check: RulesCheck::default(),
             writers: Mutex::default(),
         })
     }
@@ -110,8 +112,20 @@ impl Format {
         Ok(id)
     }
 
+    fn check_rules(&self) -> Result<(), SerdeError> {
+        let subject = &self.subject;
+        match self.rules_check.conclude(self.registry.client.has_encryption_rules(subject)) {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(SerdeError::transient(encryption_refusal(subject))),
+            Err(error) => Err(SerdeError::transient(format_args!("cannot get the rules of {subject}: {error}"))),
+        }
+    }
+
     fn write<T: Serialize + DeserializeOwned>(&self, value: &T, out: &mut Vec<u8>) -> Result<(), SerdeError> {
         let Encoder { prefix, codec } = self.encoder()?;
+        if self.rules_check.is_due() {
+            self.check_rules()?;
+        }
         out.extend_from_slice(prefix);
 
         match self.schema.kind() {

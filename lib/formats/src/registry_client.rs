@@ -8,6 +8,7 @@ mod call;
 mod context;
 mod error;
 mod references;
+mod rules;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -23,6 +24,7 @@ pub use self::call::Call;
 pub use self::context::Location;
 pub use self::error::{ErrorCode, RegistryError};
 pub use self::references::{Closure, Resolver};
+pub use self::rules::RulesCheck;
 pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version, encryption_refusal};
 use crate::framing::SchemaRef;
 

@@ -61,8 +61,7 @@ impl Registry for Remote {
 
     fn has_encryption_rules(&self, subject: &str, id: Option<i32>) -> Result<bool, SerdeError> {
         let client = self.0.client();
-        let latest = unless_missing(client.version(subject, Version::Latest, false), subject)?;
-        if latest.is_some_and(|version| version.definition.has_encryption_rules) {
+        if unless_missing(client.has_encryption_rules(subject), subject)? == Some(true) {
             return Ok(true);
         }
 

@@ -79,14 +79,6 @@ impl Source {
     }
 }
 
-/// Whether the latest version of a subject has encryption rules, which an earlier one or another subject's may lack.
-fn asks_for_encryption(registry: &Registry, subject: &str) -> Result<bool, RegistryError> {
-    match registry.version(subject, Version::Latest, false) {
-        Err(error) if error.code().is_some_and(|code| code.status() == 404) => Ok(false),
-        latest => Ok(latest?.definition.has_encryption_rules),
-    }
-}
-
 /// Encodes the parts of a record that have a schema, and passes the others through.
 pub struct RecordEncoder {
     key: Option<Arc<FramingEncoder>>,
@@ -112,7 +104,7 @@ impl RecordEncoder {
             let registry = client.registry(&options.registry)?;
             let subject = format!("{topic}-{part}");
             let (id, closure) = source.fetch(&subject, &registry)?;
-            if closure.definition.has_encryption_rules || asks_for_encryption(&registry, &subject)? {
+            if closure.definition.has_encryption_rules || registry.has_encryption_rules(&subject)? {
                 return Err(CliError::Usage(encryption_refusal(&subject)));
             }
 

@@ -4,6 +4,7 @@
 //! * Only what the registry says about a record or its schema is a data error. An outage or a denial is not, so that
 //!   `errors.tolerance` never skips a record for one.
 //! * The registry is asked once for each schema and topic that is written, and once for each id and topic that is read.
+//!   A written subject's encryption rules are looked at again every minute.
 //!
 //! A derived schema is generated from the record's Connect schema. A target is the schema that a record is written
 //! with: the derived one, or one from the registry. A closure is a schema with all the schemas that it references.
@@ -28,7 +29,7 @@ use highwater_connect_api::{
 };
 use highwater_formats::connect::{Decoding, Encoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
-use highwater_formats::registry_client::{self, Call, Closure, Definition, Version};
+use highwater_formats::registry_client::{self, Call, Closure, Definition, RulesCheck, Version};
 use highwater_formats::{ParsedSchema, SchemaType};
 
 use self::client::Registry;
@@ -102,6 +103,7 @@ struct Writer {
     encoding: Rc<Encoding>,
     is_raw: bool,
     expires: Option<Instant>,
+    rules_check: RulesCheck,
 }
 
 struct Reader {
@@ -137,12 +139,21 @@ impl RegistryConverter {
 
         let schema = data.schema.as_ref().unwrap_or_else(|| &self.implied[implied_position(&data.value)]);
         let known = self.writers.peek(schema).and_then(|writers| writers.by_topic.get(topic));
-        if let Some(writer) = known.filter(|writer| writer.expires.is_none_or(|at| Instant::now() < at)) {
+        let is_current = |writer: &Writer| writer.expires.is_none_or(|at| Instant::now() < at);
+        if let Some(writer) = known.filter(|writer| is_current(writer) && !writer.rules_check.is_due()) {
             return writer.write(&data.value).map(Some);
         }
 
         let schema = Arc::clone(schema);
-        let writer = self.writer(topic, &schema).await?;
+        let known = self.writers.entry(&schema, Writers::default).by_topic.remove(topic).filter(is_current);
+        let is_new = known.is_none();
+        let writer = match known {
+            Some(writer) => writer,
+            None => self.writer(topic, &schema).await?,
+        };
+
+        let response = self.latest_has_rules(topic, &schema, is_new).await;
+        self.check_rules(topic, writer.rules_check.conclude(response)?)?;
         let written = writer.write(&data.value);
 
         let by_topic = &mut self.writers.entry(&schema, Writers::default).by_topic;
@@ -188,24 +199,6 @@ impl RegistryConverter {
             }
         };
 
-        // An earlier version may have the same fields without the rules.
-        if self.rejects_encryption_rules && matches!(self.choice, Choice::Register { .. } | Choice::LookUp { .. }) {
-            let subject = self.subject(topic, schema)?;
-            let latest =
-                self.registry.send(&Call::version(&subject, Version::Latest, false)).await.map_err(unusable)?;
-            self.check_rules(topic, latest.definition.has_encryption_rules)?;
-        }
-
-        // A topic need not have a subject of its own for that id.
-        if self.rejects_encryption_rules && matches!(self.choice, Choice::Id(_)) {
-            let subject = self.topic_subject(topic);
-            match self.registry.send(&Call::version(&subject, Version::Latest, false)).await {
-                Ok(latest) => self.check_rules(topic, latest.definition.has_encryption_rules)?,
-                Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
-                Err(_) => {}
-            }
-        }
-
         let encoding = match target {
             Some(target) => {
                 self.check_rules(topic, target.has_encryption_rules)?;
@@ -222,7 +215,25 @@ impl RegistryConverter {
         if self.language == SchemaType::Protobuf {
             write_message_indexes(&[0], &mut prefix);
         }
-        Ok(Writer { prefix, is_raw: is_raw(encoding.target()), encoding, expires })
+        Ok(Writer { prefix, is_raw: is_raw(encoding.target()), encoding, expires, rules_check: RulesCheck::default() })
+    }
+
+    /// Whether the latest version of a record's subject has encryption rules that would stop this converter.
+    async fn latest_has_rules(&mut self, topic: &str, schema: &Arc<Schema>, is_new_writer: bool) -> Result<bool> {
+        let subject = match self.choice {
+            _ if !self.rejects_encryption_rules => return Ok(false),
+            Choice::Trial => return Ok(false),
+            // Its writer has just read that version.
+            Choice::Latest { .. } if is_new_writer => return Ok(false),
+            Choice::Id(_) => self.topic_subject(topic),
+            Choice::Register { .. } | Choice::LookUp { .. } | Choice::Latest { .. } => self.subject(topic, schema)?,
+        };
+
+        if is_new_writer {
+            self.registry.has_encryption_rules(&subject).await
+        } else {
+            Ok(self.registry.has_gained_encryption_rules(&subject).await)
+        }
     }
 
     /// Fails if the schema asks for encryption, which no converter applies.

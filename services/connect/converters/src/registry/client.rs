@@ -5,7 +5,7 @@ mod servers;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use highwater_connect_api::{
@@ -15,7 +15,9 @@ use highwater_connect_net::http::{self, Client, HeaderMap, HeaderValue, Limits, 
 use highwater_connect_net::{Authorization, Grant};
 use highwater_formats::CLOSURE_BYTES_MAX;
 use highwater_formats::framing::SchemaRef;
-use highwater_formats::registry_client::{Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver};
+use highwater_formats::registry_client::{
+    Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver, Version,
+};
 use highwater_http::Method;
 use serde::de::DeserializeOwned;
 
@@ -25,6 +27,9 @@ use self::servers::Servers;
 const OPERATION_NOT_PERMITTED: ErrorCode = ErrorCode(42205);
 /// After this long, a wait for the registry is reported.
 const WARNING_DELAY: Duration = Duration::from_secs(5);
+/// The longest wait for a repeated look at encryption rules, and the time without any after one has failed.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(3);
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(30);
 const WARNING_SUBJECT: &str = "schema registry";
 
 pub(super) struct Registry {
@@ -35,6 +40,8 @@ pub(super) struct Registry {
     limits: Limits,
     permit: Permit,
     warnings: Warnings,
+    /// When a repeated look at encryption rules has last failed.
+    failed_at: Option<Instant>,
 }
 
 impl Registry {
@@ -54,6 +61,7 @@ impl Registry {
             limits: Limits { timeout, response_bytes_max: CLOSURE_BYTES_MAX },
             permit: permit.clone(),
             warnings: warnings.clone(),
+            failed_at: None,
         })
     }
 
@@ -62,6 +70,29 @@ impl Registry {
         let (head, body) = response.into_parts();
         let response = highwater_http::Response::new(head.status.as_u16(), MEDIA_TYPE, body);
         call.read(&response).map_err(|error| classify(head.status, &error))
+    }
+
+    /// Whether a subject's latest version has encryption rules. A topic need not have a subject that may be read.
+    pub(super) async fn has_encryption_rules(&mut self, subject: &str) -> Result<bool> {
+        match self.send(&Call::version(subject, Version::Latest, false)).await {
+            Ok(latest) => Ok(latest.definition.has_encryption_rules),
+            Err(error) if error.kind == ErrorKind::Unavailable => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// The same for a writer that has its schema, and that an outage must hardly delay.
+    pub(super) async fn has_gained_encryption_rules(&mut self, subject: &str) -> bool {
+        if self.failed_at.is_some_and(|failed_at| failed_at.elapsed() < PAUSE_AFTER_FAILURE) {
+            return false;
+        }
+        if let Ok(Ok(has_rules)) = tokio::time::timeout(RECHECK_TIMEOUT, self.has_encryption_rules(subject)).await {
+            return has_rules;
+        }
+
+        self.failed_at = Some(Instant::now());
+        self.warnings.clear(WarningKind::StalledInput, WARNING_SUBJECT);
+        false
     }
 
     /// Shows `stalled_input` during a long wait. After a failure it stays, since the worker may retry for long.

@@ -7,7 +7,7 @@ use highwater_formats::avro::FieldAliases;
 use highwater_formats::connect::{self, Decoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::model::Schema;
-use highwater_formats::registry_client::encryption_refusal;
+use highwater_formats::registry_client::{RulesCheck, encryption_refusal};
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::Value;
@@ -56,8 +56,7 @@ pub(super) struct Schemas {
     subject: String,
     registry: Arc<dyn Registry>,
     writer: OnceLock<Writer>,
-    /// Set once the schema is known to ask for no encryption.
-    is_clear: OnceLock<()>,
+    rules_check: RulesCheck,
     /// See [`encode_null`](Self::encode_null).
     null: OnceLock<Vec<u8>>,
     readers: Cache<WrittenWith, Reader>,
@@ -93,7 +92,7 @@ impl Schemas {
             subject,
             registry: Arc::clone(registry),
             writer: OnceLock::new(),
-            is_clear: OnceLock::new(),
+            rules_check: RulesCheck::default(),
             null: OnceLock::new(),
             readers: Cache::default(),
             logical_types: Cache::default(),
@@ -141,7 +140,7 @@ impl Schemas {
 
     pub fn encode(&self, value: Value, out: &mut Vec<u8>) -> Result<()> {
         let Writer { prefix, view, encoding } = self.writer()?;
-        if self.is_clear.get().is_none() {
+        if self.format.encoding.language().is_some() && self.rules_check.is_due() {
             self.check_rules()?;
         }
         out.extend(prefix);
@@ -167,11 +166,9 @@ impl Schemas {
 
     /// The error is transient, so that a query waits and skips no record.
     fn check_rules(&self) -> Result<()> {
-        let is_registered = self.format.encoding.language().is_some();
-        if is_registered && self.registry.has_encryption_rules(&self.subject, self.format.schema_id)? {
+        if self.rules_check.conclude(self.registry.has_encryption_rules(&self.subject, self.format.schema_id))? {
             return Err(SerdeError::transient(encryption_refusal(&self.subject)));
         }
-        _ = self.is_clear.set(());
         Ok(())
     }
 
