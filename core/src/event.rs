@@ -426,6 +426,10 @@ pub enum AccessEvent {
         peer: IpAddr,
         /// The records as JSON, not validated yet.
         records: Vec<String>,
+        /// The changes that it is about to make: an id and such a record for each.
+        begun: Vec<(i64, String)>,
+        /// The ids of those whose outcome it has reported.
+        ended: Vec<i64>,
     },
     /// The cluster has ACLs or users, and this node does not enforce them.
     Unenforced,

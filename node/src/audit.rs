@@ -63,7 +63,21 @@ pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
             let failure = Record::unauthenticated(Interface::Kafka, user, *peer, reason.to_string());
             record(failure.on("Listener", listener));
         }
-        AccessEvent::Reported { principal, peer, records } => accept_report(journal, principal, *peer, records),
+        AccessEvent::Reported { principal, peer, records, begun, ended } => {
+            for json in records {
+                if let Some(record) = accept_report(journal, principal, *peer, json) {
+                    journal.queue(record);
+                }
+            }
+            for (id, json) in begun {
+                if let Some(record) = accept_report(journal, principal, *peer, json) {
+                    journal.lock().begin_attempt(*id, record);
+                }
+            }
+            for id in ended {
+                journal.lock().end_attempt(*id);
+            }
+        }
         AccessEvent::Authenticated { .. } | AccessEvent::Unenforced => {}
     }
 }
@@ -75,18 +89,17 @@ pub fn interrupted(attempt: Record) -> Record {
     attempt.with_detail(detail)
 }
 
-/// The service has logged its records itself. It cannot pass them off as a broker's.
-fn accept_report(journal: &SharedJournal, service: &Principal, peer: IpAddr, records: &[String]) {
-    for json in records {
-        match Record::from_json(json.as_bytes()) {
-            Ok(mut record) if matches!(record.interface, Interface::Connect | Interface::Sql) => {
-                record.reported_by = Some(format!("{service} at {peer}"));
-                journal.queue(record);
-            }
-            Ok(_) | Err(_) => {
-                let failure = Record::new(Interface::Kafka, service, peer, ApiKey::ReportAudit.name(), Outcome::Failed);
-                journal.record(failure.on("Topic", AUDIT_TOPIC).with_detail("not a record of Connect or SQL"));
-            }
+/// Parses a service's record, which it has logged itself. It cannot pass one off as a broker's.
+fn accept_report(journal: &SharedJournal, service: &Principal, peer: IpAddr, json: &str) -> Option<Record> {
+    match Record::from_json(json.as_bytes()) {
+        Ok(mut record) if matches!(record.interface, Interface::Connect | Interface::Sql) => {
+            record.reported_by = Some(format!("{service} at {peer}"));
+            Some(record)
+        }
+        Ok(_) | Err(_) => {
+            let failure = Record::new(Interface::Kafka, service, peer, ApiKey::ReportAudit.name(), Outcome::Failed);
+            journal.record(failure.on("Topic", AUDIT_TOPIC).with_detail("not a record of Connect or SQL"));
+            None
         }
     }
 }

@@ -105,7 +105,7 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     #[cfg(not(madsim))]
     let issuers = crate::signing_keys::Issuers::follow(&setup.config, &broker.inboxes[1..], &setup.log)?;
     #[cfg(not(madsim))]
-    let rejections = crate::services::serve(
+    let counters = crate::services::serve(
         &mut setup,
         &broker.inboxes[1..],
         broker.images.subscribe(),
@@ -120,7 +120,7 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
         &broker.inboxes,
         &broker.is_serving,
         issuers,
-        rejections,
+        counters,
         broker.audit.clone(),
         broker.dialer.clone(),
     )?;

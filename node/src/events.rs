@@ -238,7 +238,7 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
         AccessEvent::Authenticated { principal, peer, mechanism } => {
             debug!(log, "authenticated"; "principal" => quoted(principal), "peer" => %peer, "mechanism" => %mechanism);
         }
-        AccessEvent::Reported { principal, peer, records } => {
+        AccessEvent::Reported { principal, peer, records, .. } => {
             debug!(log, "audit records received"; "principal" => quoted(principal), "peer" => %peer,
                 "records" => records.len());
         }

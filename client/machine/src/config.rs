@@ -1,5 +1,6 @@
 //! Client configuration. Names and defaults follow Kafka's clients where the meaning is the same.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use highwater_security::sasl::Login;
@@ -30,6 +31,8 @@ pub struct ClientConfig {
     pub client_id: String,
     /// SASL credentials. Nonces are derived from `seed`, which must be random if this is set.
     pub login: Option<Login>,
+    /// For a service's client, the addresses of its caller. Highwater's brokers apply the ACLs that deny one of them.
+    pub forwarded_for: Vec<IpAddr>,
     /// The timeout of a connection attempt (`socket.connection.setup.timeout.ms`).
     pub connect_timeout: Duration,
     /// The time without a response after which a connection is closed (`request.timeout.ms`).
@@ -60,6 +63,7 @@ impl ClientConfig {
             bootstrap,
             client_id: "highwater".to_owned(),
             login: None,
+            forwarded_for: Vec::new(),
             connect_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
             call_timeout: Duration::from_secs(60),

@@ -9,6 +9,7 @@
 //! Sources: KIP-35 and KIP-511 (ApiVersions and its fallback).
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +38,8 @@ pub(crate) struct ConnectionConfig {
     pub login: Option<Arc<Login>>,
     /// The user for whom a node connects.
     pub act_as: Option<Arc<ActAsRequest>>,
+    /// The addresses of the caller for whom a service connects.
+    pub forwarded_for: Arc<[IpAddr]>,
     /// The seed of SASL nonces.
     pub seed: u64,
     pub connect_timeout: Duration,
@@ -311,6 +314,7 @@ impl<P> Connection<P> {
         let request = AnyRequest::from(ApiVersionsRequest {
             client_software_name: "highwater".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            forwarded_for: self.config.forwarded_for.iter().map(IpAddr::to_string).collect(),
             ..Default::default()
         });
         // Every version can carry the body, and this is the first request with the header.

@@ -118,8 +118,10 @@ pub struct Client {
 impl Client {
     /// Creates a client. It connects when an operation needs a broker.
     pub fn new(config: &ClientConfig) -> Self {
+        let mut network = Network::new(config.into());
+        network.forward_for(&config.forwarded_for);
         Self {
-            network: Network::new(config.into()),
+            network,
             metadata: Metadata::new(config),
             writers: Writers::new(config),
             consumer: Consumer::new(config),

@@ -8,6 +8,7 @@
 //!   hangs delays a new client by seconds, however long its timeouts are.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -177,6 +178,7 @@ impl<P> Network<P> {
                 client_id: config.client_id,
                 login: config.login.map(Arc::new),
                 act_as: None,
+                forwarded_for: Arc::default(),
                 seed: config.seed,
                 connect_timeout: config.connect_timeout,
                 request_timeout: config.request_timeout,
@@ -206,6 +208,11 @@ impl<P> Network<P> {
     /// Makes every connection send this request before any other.
     pub(super) fn act_as(&mut self, user: ActAsRequest) {
         self.connection_config.act_as = Some(Arc::new(user));
+    }
+
+    /// Makes every connection name these addresses as its caller's.
+    pub(super) fn forward_for(&mut self, addresses: &[IpAddr]) {
+        self.connection_config.forwarded_for = addresses.into();
     }
 
     /// The last failure, for the message of a timeout.

@@ -142,6 +142,13 @@ impl Gateway {
             return self.disconnect(now, &[id].into(), &CloseReason::DiskHung, out);
         }
 
+        if let Decoded::Request(request) = &request
+            && let AnyRequest::ApiVersions(request) = &**request
+            && let Some(connection) = self.connections.get_mut(&id)
+        {
+            connection.forwarded_for.declare(&request.forwarded_for);
+        }
+
         // A follower's long poll over many partitions must not pause the other requests of its connection.
         let expanded_bytes = if identity.principal == Principal::Node { 0 } else { input.expanded_bytes() };
         let connection = &self.connections[&id];
@@ -157,6 +164,7 @@ impl Gateway {
             listener,
             client_id,
             peer: connection.peer,
+            forwarded_for: connection.forwarded_for.clone(),
             identity,
             has_agent: connection.has_agent,
             is_behind: connection.is_waiting(),

@@ -3,8 +3,11 @@
 //!
 //! Source: KIP-430 (authorized operations). A test calls every API and version as a user without ACLs.
 
+use std::net::IpAddr;
+use std::sync::Arc;
+
 use highwater_security::acl::reserved::AUDIT_TOPIC;
-use highwater_security::acl::{Operation, Resource, ResourceType};
+use highwater_security::acl::{FORWARDED_FOR_MAX, Operation, Resource, ResourceType};
 use highwater_wire::ErrorCode;
 
 use super::call::{Caller, Context};
@@ -19,13 +22,34 @@ pub(super) const TOPIC_CONFIGS: i8 = 2;
 pub(super) const BROKER_CONFIGS: i8 = 4;
 pub(super) const GROUP_CONFIGS: i8 = 32;
 
+/// The addresses that a service has named as its caller's. Most connections have none.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ForwardedFor(Option<Arc<[IpAddr]>>);
+
+impl ForwardedFor {
+    /// Takes a request's addresses, unless an earlier one has named some.
+    pub(super) fn declare(&mut self, addresses: &[String]) {
+        if self.0.is_none() && !addresses.is_empty() {
+            let valid = addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
+            self.0 = Some(valid.map(|address| address.to_canonical()).take(FORWARDED_FOR_MAX).collect());
+        }
+    }
+
+    pub(super) fn addresses(&self) -> &[IpAddr] {
+        self.0.as_deref().unwrap_or_default()
+    }
+}
+
 impl Context<'_> {
     /// Whether an operation is allowed. A denial is not reported: it only filters a list, or another permission may
     /// suffice.
     pub(super) fn may(&self, operation: Operation, resource: Resource<'_>) -> bool {
         let Some(authorizer) = self.image.authorizer() else { return true };
         let who = self.caller.principal();
-        let allows = |operation| authorizer.decide(who, self.caller.peer, operation, resource).is_allowed();
+        let allows = |operation| {
+            authorizer.decide(who, self.caller.peer, operation, resource).is_allowed()
+                && !authorizer.denies_at(who, self.caller.forwarded_for.addresses(), operation, resource)
+        };
         allows(operation)
             || cfg!(planted)
                 && operation == Operation::Read

@@ -16,7 +16,7 @@ use highwater_wire::{
 };
 
 use super::authentication::Authenticator;
-use super::authorization::Denials;
+use super::authorization::{Denials, ForwardedFor};
 use super::connection::Connection;
 use super::controller_port::Fallbacks;
 use super::fetch_session::FetchSessions;
@@ -67,6 +67,8 @@ pub(super) struct Caller {
     pub(super) client_id: Option<String>,
     /// The client's address.
     pub(super) peer: IpAddr,
+    /// The addresses of the caller for whom the client connects.
+    pub(super) forwarded_for: ForwardedFor,
     /// The client's authenticated identity.
     pub(super) identity: Identity,
     /// Whether a node acts for it, after ActAs.
@@ -93,6 +95,7 @@ impl Caller {
             listener: 0,
             client_id: None,
             peer: Ipv4Addr::LOCALHOST.into(),
+            forwarded_for: ForwardedFor::default(),
             identity: Identity::of(Principal::Node),
             has_agent: false,
             is_behind: false,

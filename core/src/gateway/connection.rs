@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use highwater_security::sasl::Identity;
 
 use super::audit::History;
+use super::authorization::ForwardedFor;
 use super::handover::Locality;
 use crate::ids::ConnectionId;
 use crate::limits;
@@ -34,6 +35,8 @@ pub(super) struct Connection {
     pub(super) listener: usize,
     /// The client's address.
     pub(super) peer: IpAddr,
+    /// The addresses of the caller for whom the client connects.
+    pub(super) forwarded_for: ForwardedFor,
     /// `None` for a connection within the process.
     pub(super) accepted_at: Option<Instant>,
     /// The client's identity; `None` if SASL determines it.
@@ -83,6 +86,7 @@ impl Connection {
             id,
             listener,
             peer,
+            forwarded_for: ForwardedFor::default(),
             identity: None,
             has_agent: false,
             is_unidentified: false,

@@ -3,6 +3,7 @@
 //! Invariants:
 //! * A record is logged before it is queued, so one that never reaches the topic is still in the log.
 //! * With a [`Store`], a change is stored from the beginning of its request until the topic has its record.
+//! * Another program's change is an *attempt*. Its record is published unless that program reports the outcome in time.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -16,6 +17,10 @@ use crate::{Record, line};
 
 /// The most records in a batch.
 const BATCH_RECORDS_MAX: usize = 256;
+/// The most attempts that are held. Further ones are published at once.
+const ATTEMPTS_MAX: usize = 4096;
+/// The whole periods for which an attempt is held: one minute.
+const ATTEMPT_PERIODS: u64 = 6;
 
 /// Keeps the records of changes across a crash.
 pub trait Store: Debug + Send {
@@ -35,6 +40,9 @@ pub struct Journal {
     store: Option<Box<dyn Store>>,
     /// The stored records of the requests in progress, by shard and call.
     in_progress: BTreeMap<(u16, u64), Vec<u64>>,
+    /// The records of other programs' changes in progress, by id, each with the period in which it has come.
+    attempts: BTreeMap<i64, (u64, Record)>,
+    period: u64,
     /// For each record of the batch that is being delivered, its id if it is stored.
     in_flight: Vec<Option<u64>>,
     dropped: u64,
@@ -55,6 +63,8 @@ impl Journal {
             backlog,
             store: None,
             in_progress: BTreeMap::new(),
+            attempts: BTreeMap::new(),
+            period: 0,
             in_flight: Vec::new(),
             dropped: 0,
             warned: 0,
@@ -88,6 +98,26 @@ impl Journal {
         }
     }
 
+    /// Holds and stores the record that stands for another program's change if that crashes.
+    pub fn begin_attempt(&mut self, id: i64, mut record: Record) {
+        if self.attempts.len() >= ATTEMPTS_MAX {
+            return self.publish(record);
+        }
+
+        // A request whose response is lost comes again.
+        self.end_attempt(id);
+        record.shorten();
+        record.stored = self.store.as_mut().map(|store| store.add(&record));
+        self.attempts.insert(id, (self.period, record));
+    }
+
+    /// Drops an attempt whose outcome has been recorded.
+    pub fn end_attempt(&mut self, id: i64) {
+        if let Some((_, record)) = self.attempts.remove(&id) {
+            self.unstore(record.stored);
+        }
+    }
+
     /// Records what has just happened in this program.
     pub fn record(&mut self, now_ms: i64, mut record: Record) {
         record.time_ms = now_ms;
@@ -110,6 +140,13 @@ impl Journal {
     pub fn end_period(&mut self) {
         for sum in self.summing.end_period() {
             self.publish(sum);
+        }
+
+        self.period += 1;
+        let is_overdue = |_: &i64, (began, _): &mut (u64, Record)| self.period - *began > ATTEMPT_PERIODS;
+        for (_, (_, record)) in self.attempts.extract_if(.., is_overdue).collect::<Vec<_>>() {
+            line::write(&self.log, &record);
+            self.push(record);
         }
         self.maybe_warn();
     }
@@ -176,5 +213,35 @@ impl Journal {
     fn publish(&mut self, record: Record) {
         line::write(&self.log, &record);
         self.queue(record);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use highwater_security::Principal;
+
+    use super::*;
+    use crate::{Interface, Outcome};
+
+    #[test]
+    fn an_attempt_is_published_only_if_it_does_not_end_in_time() {
+        let mut journal = Journal::new(Logger::root(slog::Discard, slog::o!()), true);
+        for (id, operation) in [(1, "Ended"), (2, "Interrupted"), (2, "Interrupted")] {
+            let address = Ipv4Addr::LOCALHOST.into();
+            let record = Record::new(Interface::Sql, &Principal::user("alice"), address, operation, Outcome::Unknown);
+            journal.begin_attempt(id, record);
+        }
+
+        for _ in 0..ATTEMPT_PERIODS {
+            journal.end_period();
+        }
+        assert_eq!(journal.pending(), 0);
+
+        journal.end_attempt(1);
+        journal.end_period();
+        let published: Vec<_> = journal.next_batch().into_iter().map(|record| record.operation).collect();
+        assert_eq!(published, ["Interrupted"]);
     }
 }

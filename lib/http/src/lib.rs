@@ -22,7 +22,7 @@ mod tests;
 
 pub use self::api::{Api, Content, NamedSchema, Parameter, ParameterType, Reply, Route};
 pub use self::error::RequestError;
-pub use self::message::{Caller, Headers, Method, Request, Response};
+pub use self::message::{Caller, Headers, Method, Request, Response, forwarded_for};
 pub use self::receipt::{Delivery, Receipt};
 pub use self::resolve::{Arguments, Resolved};
 pub use self::stream::{Stream, StreamError};

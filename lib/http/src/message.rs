@@ -5,9 +5,12 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use bytes::Bytes;
 use highwater_security::Principal;
+use highwater_security::acl::FORWARDED_FOR_MAX;
 use serde::Serialize;
 
 use crate::Receipt;
+
+const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// A request whose caller is authenticated and whose body is complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,11 +53,28 @@ impl Request {
         self
     }
 
+    /// The addresses that the request claims to have come from, in order, and then its peer. Only the last is certain.
+    pub fn origins(&self) -> Vec<IpAddr> {
+        let lines = self.headers.iter().filter(|(name, _)| *name == FORWARDED_FOR);
+        let claimed = lines.flat_map(|(_, line)| line.split(',')).filter_map(|entry| entry.trim().parse().ok());
+        let mut origins: Vec<_> = claimed.chain([self.caller.address]).collect();
+
+        // Each proxy appends its peer, so what a caller has made up goes first.
+        origins.drain(..origins.len().saturating_sub(FORWARDED_FOR_MAX));
+        origins
+    }
+
     /// Adds a body and its `Content-Type`.
     #[must_use]
     pub fn with_body(self, media_type: &str, body: impl Into<Bytes>) -> Self {
         Self { body: body.into(), ..self }.with_header("content-type", media_type)
     }
+}
+
+/// The header with which a request is passed on from these [origins](Request::origins).
+pub fn forwarded_for(origins: &[IpAddr]) -> (&'static str, String) {
+    let addresses: Vec<_> = origins.iter().map(IpAddr::to_string).collect();
+    (FORWARDED_FOR, addresses.join(", "))
 }
 
 /// The sender of a request, as the authorizer needs it.

@@ -5,7 +5,7 @@
 //! Only the newest has every topic and group, which bounds the memory. They do not outlast the process.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use highwater_client::Clock;
@@ -14,6 +14,7 @@ use highwater_core::Input;
 use highwater_core::ids::{Offset, PartitionId, TopicId};
 use highwater_core::measure::{Gauge, Histogram, Measures, Traffic};
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, coordinator_coverage};
+use highwater_core::usage::UsageTable;
 use highwater_wire::ApiKey;
 use highwater_wire::describe_activity::{
     ActivitySample, BrokerActivity, GroupActivity, LagActivity, PartitionActivity, TopicActivity,
@@ -58,6 +59,8 @@ struct Sampler {
     counters: Counters,
     taken_at: Instant,
     clients: Clients,
+    /// What the HTTP listener has counted.
+    http_usage: Arc<Mutex<UsageTable>>,
     totals: watch::Sender<Totals>,
     log: Logger,
 }
@@ -66,6 +69,7 @@ struct Sampler {
 pub(super) async fn record(
     shards: Vec<InboxSender>,
     meter: LagMeter,
+    http_usage: Arc<Mutex<UsageTable>>,
     clock: Clock,
     totals: watch::Sender<Totals>,
     log: Logger,
@@ -76,6 +80,7 @@ pub(super) async fn record(
         counters: Counters::default(),
         taken_at: Instant::now(),
         clients: Clients::default(),
+        http_usage,
         totals,
         log,
     };
@@ -144,7 +149,9 @@ impl Sampler {
     }
 
     async fn count_clients(&mut self, data_shards: &[InboxSender]) -> Option<()> {
-        let usage = collect(data_shards, || Input::TakeUsage).await.ok()?.usage;
+        let mut usage = collect(data_shards, || Input::TakeUsage).await.ok()?.usage;
+        usage.add(&std::mem::take(&mut *self.http_usage.lock().unwrap_or_else(PoisonError::into_inner)));
+
         for name in self.clients.advance(usage).iter().take(LOGGED_THROTTLES_MAX) {
             info!(self.log, "a client is throttled"; "user" => ?name.user, "client_id" => ?name.client_id);
         }

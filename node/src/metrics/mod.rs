@@ -20,14 +20,15 @@ pub mod table;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::TcpListener;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_client::Clock;
 use highwater_core::Input;
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::{Gauge, Measures};
+use highwater_core::usage::UsageTable;
 use highwater_http::Response;
 use highwater_object_store::Store;
 use highwater_rest::Rejections;
@@ -46,6 +47,7 @@ use crate::audit::AuditLog;
 use crate::broker::Setup;
 use crate::host;
 use crate::listeners;
+use crate::services::Counters;
 use crate::shard::{Dialer, InboxSender, Message};
 use crate::signing_keys::Issuers;
 use crate::tls::Tls;
@@ -82,11 +84,11 @@ pub fn serve(
     shards: &[InboxSender],
     is_serving: &Arc<AtomicBool>,
     issuers: Issuers,
-    rest_rejections: Arc<Rejections>,
+    Counters { rest_rejections, usage }: Counters,
     audit: AuditLog,
     dialer: Dialer,
 ) -> io::Result<()> {
-    let clients = start_sampling(setup, shards.to_vec(), dialer.clone())?;
+    let clients = start_sampling(setup, shards.to_vec(), usage, dialer.clone())?;
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
     let own_names = crate::services::own_names(&setup.config);
@@ -120,14 +122,19 @@ pub fn serve(
 }
 
 /// Returns the clients' counters, which each sample updates.
-fn start_sampling(setup: &Setup, shards: Vec<InboxSender>, dialer: Dialer) -> io::Result<watch::Receiver<Totals>> {
+fn start_sampling(
+    setup: &Setup,
+    shards: Vec<InboxSender>,
+    http_usage: Arc<Mutex<UsageTable>>,
+    dialer: Dialer,
+) -> io::Result<watch::Receiver<Totals>> {
     let (totals, clients) = watch::channel(Totals::new());
     let config = Arc::clone(&setup.config);
     let clock = setup.clock;
     let log = setup.log.clone();
     host::start_thread("activity", move || {
         let lags = LagMeter::new(Leaders::new(config, dialer, &shards[1..]));
-        activity::record(shards, lags, clock, totals, log)
+        activity::record(shards, lags, http_usage, clock, totals, log)
     })?;
     Ok(clients)
 }

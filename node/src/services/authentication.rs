@@ -9,7 +9,7 @@
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_audit::{Interface, Record};
 use highwater_audit_shared::SharedJournal;
@@ -19,6 +19,7 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::gateway::{ListenerAccounts, identify};
 use highwater_core::ids::Offset;
 use highwater_core::metadata::Image;
+use highwater_core::usage::{UNKNOWN_USER, UsageTable};
 use highwater_fair_pool::{FairPool, Holder};
 use highwater_http_server::{Authorization, Credentials, Rejection};
 use highwater_registry::CALL_TIMEOUT;
@@ -36,6 +37,8 @@ const REMEMBERED_MS_MAX: i64 = 60_000;
 const REMEMBERED_MAX: usize = 10_000;
 /// The most requests of one user or address that wait for a check, or for the delay after a failed one.
 const CHECKS_MAX: usize = 256;
+/// The client id under which failed logins are counted.
+const CLIENT_ID: &str = "http";
 
 /// The authenticator of HTTP callers, with a cache of verified credentials.
 pub(super) struct Authenticator {
@@ -49,7 +52,13 @@ pub(super) struct Authenticator {
     waiting: FairPool,
     checking: FairPool,
     clock: Clock,
-    audit: SharedJournal,
+    failures: FailureLog,
+}
+
+/// Where failed authentications are recorded and counted.
+pub(super) struct FailureLog {
+    pub audit: SharedJournal,
+    pub usage: Arc<Mutex<UsageTable>>,
 }
 
 /// Credentials that have passed a check.
@@ -80,7 +89,7 @@ impl Authenticator {
         revocations: Option<Arc<dyn Revocations>>,
         key: [u8; 32],
         clock: Clock,
-        audit: SharedJournal,
+        failures: FailureLog,
     ) -> Self {
         Self {
             config,
@@ -92,7 +101,7 @@ impl Authenticator {
             waiting: FairPool::new(CHECKS_MAX),
             checking: FairPool::new(1),
             clock,
-            audit,
+            failures,
         }
     }
 
@@ -100,7 +109,7 @@ impl Authenticator {
         let image = self.image().await.ok_or_else(|| Rejection::Unavailable("The broker is starting".to_owned()))?;
         let audit = |rejection: &Rejection| {
             if let Rejection::Unauthenticated(reason) = rejection {
-                self.audit_failure(&credentials, peer, reason.clone());
+                self.failures.note(&credentials, peer, UNKNOWN_USER, reason.clone());
             }
         };
 
@@ -138,7 +147,8 @@ impl Authenticator {
 
         // The delay after a failure must not hold up the checks of other callers.
         drop(checking);
-        self.audit_failure(&credentials, peer, error.to_string());
+        let user = if let CheckError::Rejected(Failure::WrongPassword(user)) = &error { user } else { UNKNOWN_USER };
+        self.failures.note(&credentials, peer, user, error.to_string());
         tokio::time::sleep(self.config.access.failure_delay).await;
         Err(Rejection::Unauthenticated("Unauthorized: the credentials are not valid".to_owned()))
     }
@@ -146,16 +156,6 @@ impl Authenticator {
     /// Whose shares an authenticated caller uses.
     pub(super) fn holder(&self, principal: &Principal, peer: IpAddr) -> Holder {
         Holder::new(principal, peer, self.images.borrow().as_ref().and_then(|image| image.authorizer()))
-    }
-
-    fn audit_failure(&self, credentials: &Credentials, peer: IpAddr, reason: String) {
-        let user = match &credentials.authorization {
-            // Many clients send their credentials only after a 401.
-            Authorization::None if credentials.certificates.is_empty() => return,
-            Authorization::Basic { user, .. } => Some(user.as_str()),
-            Authorization::None | Authorization::Invalid | Authorization::Bearer(_) => None,
-        };
-        self.audit.record(Record::unauthenticated(Interface::Http, user, peer, reason));
     }
 
     /// The current metadata, or `None` if the broker has none in time.
@@ -244,5 +244,19 @@ impl Authenticator {
         remembered
             .insert(known_as, Remembered { principal: identity.principal.clone(), image: image.offset(), until_ms });
         identity.principal
+    }
+}
+
+impl FailureLog {
+    /// `user` is counted. It must exist, since anybody can make up names.
+    fn note(&self, credentials: &Credentials, peer: IpAddr, user: &str, reason: String) {
+        let claimed = match &credentials.authorization {
+            // Many clients send their credentials only after a 401.
+            Authorization::None if credentials.certificates.is_empty() => return,
+            Authorization::Basic { user, .. } => Some(user.as_str()),
+            Authorization::None | Authorization::Invalid | Authorization::Bearer(_) => None,
+        };
+        self.audit.record(Record::unauthenticated(Interface::Http, claimed, peer, reason));
+        self.usage.lock().unwrap_or_else(PoisonError::into_inner).row(user, CLIENT_ID).failed_logins += 1;
     }
 }

@@ -17,13 +17,14 @@ mod upstream;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use highwater_audit::{Interface, Outcome, Record};
 use highwater_audit_shared::SharedJournal;
 use highwater_console::Console;
 use highwater_container::{CONTAINER_HOSTS, Front};
 use highwater_core::config::BrokerConfig;
+use highwater_core::usage::UsageTable;
 use highwater_http::{Caller, Method, Request, Response, Stream};
 use highwater_http_server::{BrowserPolicy, Config, Credentials, Holder, Rejection, Service};
 use highwater_registry::api;
@@ -31,7 +32,7 @@ use highwater_rest::{Proxy, Rejections};
 use highwater_security::Principal;
 use slog::{Logger, error, info, warn};
 
-use self::authentication::Authenticator;
+use self::authentication::{Authenticator, FailureLog};
 use self::connections::Brokers;
 pub use self::listeners::{HttpSocket, RELAY_REQUESTS, advertised, bind, own_names};
 use self::oidc::SignIn;
@@ -52,6 +53,15 @@ use crate::tls::cluster::Files;
 /// The name of the thread.
 pub const THREAD: &str = "http";
 
+/// What the HTTP services count for the metrics.
+#[derive(Clone, Default)]
+pub struct Counters {
+    /// The REST proxy's rejections.
+    pub rest_rejections: Arc<Rejections>,
+    /// The failed logins since the last sample.
+    pub usage: Arc<Mutex<UsageTable>>,
+}
+
 const BROWSER_ADVICE: &str =
     "import the cluster's CA only into a separate browser profile: every node has its key, which can sign for any site";
 
@@ -68,7 +78,7 @@ pub fn serve(
     issuers: &Issuers,
     audit: &AuditLog,
     dialer: Dialer,
-) -> io::Result<Arc<Rejections>> {
+) -> io::Result<Counters> {
     tokio::task::spawn_local(crate::administrator::follow_brokers(
         setup.root.clone(),
         images.clone(),
@@ -103,8 +113,10 @@ pub fn serve(
     // The image may get its first sockets only when a relay asks.
     let is_served = !sockets.is_empty() || config.is_drop_in && config.http.is_default;
     let registry = RegistryHandle::start(brokers.clone(), validations, is_served, clock, audit.clone())?;
-    let rejections = Arc::new(Rejections::default());
-    let host = ProxyHost { brokers, registry: registry.clone(), clock, rejections: Arc::clone(&rejections) };
+    let counters = Counters::default();
+    let usage = Arc::clone(&counters.usage);
+    let host =
+        ProxyHost { brokers, registry: registry.clone(), clock, rejections: Arc::clone(&counters.rest_rejections) };
 
     let audit = audit.journal.clone();
     tokio::task::spawn_local(audit.clone().keep_summing());
@@ -128,8 +140,9 @@ pub fn serve(
         });
 
         let revocations = tls.as_ref().map(|tls| Arc::clone(&tls.revocations));
+        let failures = FailureLog { audit: audit.clone(), usage };
         let authenticator =
-            Authenticator::new(Arc::clone(&config), images, signing_keys, revocations, salt, clock, audit.clone());
+            Authenticator::new(Arc::clone(&config), images, signing_keys, revocations, salt, clock, failures);
         let authenticator = Rc::new(authenticator);
 
         let start = |socket: HttpSocket| {
@@ -169,7 +182,7 @@ pub fn serve(
         }
         std::future::pending().await
     })?;
-    Ok(rejections)
+    Ok(counters)
 }
 
 fn server_config(config: &BrokerConfig, socket: &HttpSocket) -> Config {

@@ -6,6 +6,8 @@ use std::time::Instant;
 
 use crate::broker::{Broker, highwater};
 use crate::cli::Fixture;
+use crate::top::wait_for;
+use crate::transactions::{runtime, write_one_of_each};
 
 pub const ANY_PORT: &[&str] = &["--set", "metrics.listener=127.0.0.1:0"];
 
@@ -86,6 +88,42 @@ fn lag_in_seconds_does_not_start_again_with_the_coordinator() {
     let scrape = get(fixture.broker.metrics(), "/metrics");
     let seconds = sample(&scrape, r#"highwater_group_lag_seconds{group="g",topic="t"}"#).unwrap();
     assert!((unread_for..unread_for + 60.0).contains(&seconds), "{seconds} s, but unread for {unread_for} s");
+}
+
+#[test]
+fn an_open_transaction_is_counted_and_ages_until_it_ends() {
+    let fixture = Fixture::over(tempfile::tempdir().unwrap(), ANY_PORT);
+    let of_t = |name| sample(&get(fixture.broker.metrics(), "/metrics"), &format!(r#"highwater_{name}{{topic="t"}}"#));
+    fixture.lines(&["topic", "create", "t", "--partitions", "1"]);
+
+    runtime().block_on(async {
+        let producer = write_one_of_each(&fixture).await;
+        assert_eq!(of_t("open_transactions"), Some(1.0));
+        wait_for(|| of_t("oldest_open_transaction_seconds"), |age| *age >= Some(1.0));
+
+        producer.commit().await.unwrap();
+        wait_for(|| ["open_transactions", "oldest_open_transaction_seconds"].map(of_t), |both| *both == [None; 2]);
+    });
+}
+
+#[test]
+fn the_compaction_backlog_is_what_closed_segments_have_until_it_is_compacted() {
+    let settings = [ANY_PORT, &["--set", "log.cleaner.backoff.ms=100"]].concat();
+    let fixture = Fixture::over(tempfile::tempdir().unwrap(), &settings);
+    let backlog =
+        || sample(&get(fixture.broker.metrics(), "/metrics"), r#"highwater_compaction_backlog_bytes{topic="t"}"#);
+    let create = "topic create t --partitions 1 --config cleanup.policy=compact --config segment.ms=1 \
+                  --config min.compaction.lag.ms=3600000";
+    fixture.lines(&create.split_whitespace().collect::<Vec<_>>());
+
+    let after_a_record = || {
+        fixture.produce(&format!("key:{}\n", "x".repeat(1000)), &["t", "--key-separator", ":"]);
+        backlog()
+    };
+    wait_for(after_a_record, |bytes| *bytes > Some(2000.0));
+
+    fixture.lines(&["topic", "alter", "t", "--config", "min.compaction.lag.ms=0"]);
+    wait_for(backlog, |bytes| *bytes == Some(0.0));
 }
 
 #[test]

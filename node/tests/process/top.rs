@@ -80,7 +80,7 @@ fn start() -> Secured {
 }
 
 #[track_caller]
-fn wait_for<T: std::fmt::Debug>(mut read: impl FnMut() -> T, is_done: impl Fn(&T) -> bool) -> T {
+pub fn wait_for<T: std::fmt::Debug>(mut read: impl FnMut() -> T, is_done: impl Fn(&T) -> bool) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let found = read();
@@ -98,14 +98,17 @@ fn names(report: &Value, list: &str) -> Vec<String> {
 }
 
 fn console_report(fixture: &Secured, user: &str) -> Value {
+    let response = console_response(fixture, user, PASSWORD);
+    serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+}
+
+fn console_response(fixture: &Secured, user: &str, password: &str) -> String {
     let address = fixture.broker.registry_url().replace("http://", "");
-    let credentials = STANDARD.encode(format!("{user}:{PASSWORD}"));
+    let credentials = STANDARD.encode(format!("{user}:{password}"));
     let mut socket = TcpStream::connect(&address).unwrap();
     let head = format!("Host: {address}\r\nAuthorization: Basic {credentials}\r\nX-Requested-With: test");
     write!(socket, "GET /console/api/top HTTP/1.1\r\n{head}\r\nConnection: close\r\n\r\n").unwrap();
-
-    let response = std::io::read_to_string(socket).unwrap();
-    serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
+    std::io::read_to_string(socket).unwrap()
 }
 
 #[test]
@@ -158,6 +161,20 @@ fn among_200_clients_the_one_that_floods_is_throttled_or_cannot_log_in_is_named(
     ] {
         assert!(sample(&scrape, series) > Some(0.0), "{series}");
     }
+}
+
+#[test]
+fn a_failed_login_by_http_is_counted_for_its_user_if_that_exists() {
+    let fixture = start();
+    for user in ["carl", "nobody"] {
+        assert!(console_response(&fixture, user, "wrong").starts_with("HTTP/1.1 401"));
+    }
+
+    let failures = |scrape: &str, user: &str| {
+        sample(scrape, &format!(r#"highwater_client_failed_logins_total{{user="{user}",client_id="http"}}"#))
+    };
+    let scrape = || get(fixture.broker.metrics(), "/metrics");
+    wait_for(scrape, |scrape| [failures(scrape, "carl"), failures(scrape, "(unknown)")] == [Some(1.0); 2]);
 }
 
 #[test]

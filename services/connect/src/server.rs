@@ -154,9 +154,10 @@ impl Routes {
     /// Identifies the caller, and responds within its share of the requests.
     async fn admit(self, request: Request) -> Response {
         let address = request.caller.address;
+        let origins = &request.origins();
         let holder = self.holder(&request.caller);
         let principal = &holder.principal;
-        let anybody = Caller { principal, is_identified: false, address, permissions: &AllowAll };
+        let anybody = Caller { principal, is_identified: false, address, origins, permissions: &AllowAll };
         if request.method == Method::Get && self.is_public(&request) {
             return self.respond_to(request, anybody).await;
         }
@@ -170,8 +171,8 @@ impl Routes {
             return error(503, "The authentication has expired during the request; try again");
         };
         let is_identified = known.has_check_access;
-        let permissions = &BrokerPermissions::new(callers, known, &self.client_keys);
-        self.respond_to(request, Caller { principal, is_identified, address, permissions }).await
+        let permissions = &BrokerPermissions::new(callers, known, origins, &self.client_keys);
+        self.respond_to(request, Caller { principal, is_identified, address, origins, permissions }).await
     }
 
     async fn respond_to(&self, request: Request, caller: Caller<'_>) -> Response {
@@ -181,14 +182,24 @@ impl Routes {
                 Err(why) => Response::new(503, "text/plain", format!("{why}\n")),
             },
             (Method::Get, "/metrics") => self.metrics(caller).await,
-            _ => {
-                let (response, record) = self.rest.respond(request, caller).await;
-                if let Some(record) = record {
-                    self.audit.record(record);
-                }
-                response
-            }
+            _ => self.respond_with_audit(request, caller).await,
         }
+    }
+
+    async fn respond_with_audit(&self, request: Request, caller: Caller<'_>) -> Response {
+        let change = match self.rest.attempt(&request, caller) {
+            Some(attempt) => self.audit.begin_change(attempt).await,
+            None => None,
+        };
+
+        let (response, record) = self.rest.respond(request, caller).await;
+        if let Some(record) = record {
+            self.audit.record(record);
+        }
+        if let Some(id) = change {
+            self.audit.end_change(id);
+        }
+        response
     }
 
     async fn metrics(&self, Caller { principal, address, permissions, .. }: Caller<'_>) -> Response {

@@ -203,7 +203,8 @@ impl<'a> Service<'a> {
         if let Some(credentials) = call.request.headers.get("authorization") {
             request = request.with_header("authorization", credentials);
         }
-        match upstream.send(request, call.proxy.holder()).await.map_err(unreachable)? {
+        let (header, origins) = highwater_http::forwarded_for(&call.request.origins());
+        match upstream.send(request.with_header(header, origins), call.proxy.holder()).await.map_err(unreachable)? {
             // The page would take a 401 for the end of its own session.
             (401, _) => Err(Failure::new(403, format_args!("{name} does not accept these credentials."))),
             response => Ok(response),

@@ -36,7 +36,7 @@ pub(crate) use self::groups::check_renamed_inserts;
 pub(crate) use self::identity::Identity;
 use self::session::{SessionCache, session_error};
 use crate::audit;
-use crate::cluster::{Cluster, lock};
+use crate::cluster::Cluster;
 
 /// The bit of `Describe` in a topic's authorized operations (KIP-430).
 const DESCRIBE: i32 = 1 << 8;
@@ -98,14 +98,11 @@ impl Brokers {
     /// is reused for as long as the authentication.
     pub fn authorize_lately(&self, topic: &str, access: Access) -> Result<()> {
         let Some(permitted) = &self.identity.lookup_permissions else { return Ok(()) };
-        let key = format!("{access:?} {topic} {}", self.identity.address);
-        if lock(permitted).contains_key(&key) {
-            return Ok(());
+        let permission = format!("{access:?} {topic}");
+        if permitted.find(&permission, &self.identity.origins).is_none() {
+            self.authorize(topic, access)?;
+            permitted.insert(permission, &self.identity.origins, true);
         }
-
-        // The lock is not held while the brokers are asked.
-        self.authorize(topic, access)?;
-        lock(permitted).insert(key, true);
         Ok(())
     }
 
@@ -189,6 +186,17 @@ impl Platform for Brokers {
         }
     }
 
+    fn begin_change(&self, action: &Action) -> Option<i64> {
+        let attempt = audit::of_action(&self.identity, action, None);
+        self.context.runtime.block_on(self.audit.as_ref()?.begin_change(attempt))
+    }
+
+    fn end_change(&self, id: i64) {
+        if let Some(reporter) = &self.audit {
+            reporter.end_change(id);
+        }
+    }
+
     fn reserve_memory(&self) -> Reservation {
         Reservation(self.memory.as_ref().and_then(|pool| pool.try_take(&self.identity.user, 0)))
     }
@@ -240,11 +248,6 @@ impl Platform for Brokers {
     fn consume(&self, starts: &[(&str, i32, i64)]) -> Result<Box<dyn Feed + '_>> {
         if let Some(feed) = self.consume_own_rows(starts)? {
             return Ok(feed);
-        }
-
-        // The brokers check each fetch, but see this server's address instead of the caller's.
-        for (topic, ..) in starts.iter().filter(|_| self.identity.is_identified) {
-            self.authorize_lately(topic, Access::Read)?;
         }
         Ok(Box::new(feed::Fetcher::new(self.connect()?, &self.context.runtime, starts)))
     }

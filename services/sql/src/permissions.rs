@@ -1,7 +1,6 @@
 //! Asks the brokers which permissions a user has, with CheckAccess.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target, admin};
@@ -56,11 +55,10 @@ pub(crate) async fn require_privilege(session: &mut Session) -> Result<(), Check
     }
 }
 
-/// Those of `wanted` that a user has, or else the session's own user. Denials of the `client`'s address count too.
+/// Those of `wanted` that a user has, or else the session's own user.
 pub(crate) async fn granted(
     session: &mut Session,
     user: Option<&Principal>,
-    client: Option<IpAddr>,
     wanted: &Permissions,
 ) -> Result<Permissions, CheckError> {
     let mut granted = Permissions::new();
@@ -69,8 +67,7 @@ pub(crate) async fn granted(
         let checks = acls
             .iter()
             .map(|(operation, topic)| (*operation, topic.as_deref().map_or(Resource::CLUSTER, Resource::topic)));
-        let mut request = admin::acls::check(user, checks);
-        request.client_address = client.map(|address| address.to_canonical().to_string());
+        let request = admin::acls::check(user, checks);
 
         let response = session.call(Target::Any, request).await?;
         if response.error_code != 0 || response.allowed.len() != batch.len() {
@@ -99,7 +96,7 @@ pub(crate) async fn granted_to(
     if !can_check_owners(session).await? {
         return Ok(wanted);
     }
-    granted(session, Some(&owner.principal()), None, &wanted).await.map_err(Error::new)
+    granted(session, Some(&owner.principal()), &wanted).await.map_err(Error::new)
 }
 
 /// Whether the session's user may ask for the permissions of others.

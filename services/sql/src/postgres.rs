@@ -132,7 +132,7 @@ pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc
 
 async fn check(admission: &Admission, authorization: Authorization, peer: IpAddr) -> Verdict {
     let principal = admission.authenticate(authorization, peer).await.map_err(LoginError::Rejected)?;
-    admission.identity(&principal, peer).ok_or(LoginError::Expired)
+    admission.identity(&principal, peer, &[peer]).ok_or(LoginError::Expired)
 }
 
 /// Tells a client that it has authenticated, with the server's settings and the key that cancels its statements.

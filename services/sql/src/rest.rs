@@ -127,7 +127,7 @@ impl Rest {
     }
 
     fn identity(&self, request: &Request) -> Result<Identity, Response> {
-        let identity = self.admission.identity(&request.caller.principal, request.caller.address);
+        let identity = self.admission.identity(&request.caller.principal, request.caller.address, &request.origins());
         identity.ok_or_else(|| error(503, "The authentication has expired; try again"))
     }
 

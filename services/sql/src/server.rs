@@ -348,9 +348,14 @@ impl Admission {
     }
 
     /// The identity for a caller's statements, or `None` if the authentication has expired.
-    pub fn identity(&self, principal: &Principal, peer: std::net::IpAddr) -> Option<Identity> {
+    pub fn identity(
+        &self,
+        principal: &Principal,
+        peer: std::net::IpAddr,
+        origins: &[std::net::IpAddr],
+    ) -> Option<Identity> {
         match &self.listeners.callers {
-            Some(callers) => callers.find(principal).map(|caller| Identity::of(callers, &caller, peer)),
+            Some(callers) => callers.find(principal).map(|caller| Identity::of(callers, &caller, peer, origins)),
             None => Some(self.own.lent_to(peer)),
         }
     }

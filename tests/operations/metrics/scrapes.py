@@ -19,6 +19,7 @@ OUT_OF_SYNC = "sum(kafka_server_replicamanager_underreplicatedpartitions)"
 WITHOUT_SERIES = ("highwater_group_members", "highwater_client_failed_logins", "highwater_certificate_expiry",
                   "highwater_open_transactions", "highwater_oldest_open_transaction")
 FENCED = "sum(kafka_controller_kafkacontroller_fencedbrokercount)"
+SHRINKS = "kafka_server_replicamanager_isrshrinks_total"
 WRITTEN = "rate(kafka_server_brokertopicmetrics_messagesin_total[3s])"
 
 
@@ -108,10 +109,13 @@ def main(binary, screenshot=None):
                 cluster.kill(2)
                 prometheus.expect(FENCED, [1])
                 prometheus.expect(f"{OUT_OF_SYNC} >= bool 6", [1])
+                # Also those of the partitions that the dead broker has led.
+                prometheus.expect(f"sum({SHRINKS} and on (instance) up == 1) >= bool {OUT_OF_SYNC}", [1])
                 prometheus.expect(f"sum({WRITTEN} and on (instance) up == 1) > bool 500", [1])
                 linger()
                 start(2)
                 prometheus.expect(f"{FENCED} + {OUT_OF_SYNC}", [0])
+                prometheus.expect("sum(kafka_server_replicamanager_isrexpands_total) >= bool 6", [1])
                 assert get(ports[2], "/ready") == b"ready\n"
                 linger()
                 panels = json.loads(subprocess.check_output([binary, "metrics", "dashboard"]))["panels"]

@@ -1,6 +1,7 @@
 """Faults that have shown where two parts of a secured platform meet. Each check takes the platform and two teams."""
 
 import contextlib
+import copy
 import http.client
 import json
 import re
@@ -250,6 +251,47 @@ def an_owners_connector_reaches_only_listed_hosts(platform, own, other):
     assert f"{own.name}-caller" not in own.owner.http(platform.connect, "GET /connectors").text
 
 
+def a_denied_address_is_denied_by_every_service(platform, own, other):
+    """The brokers saw only the service's address."""
+    user = own.member()
+    administrator = platform.create_user("roamer", "All --cluster --topic * --group *")
+    remote, remote_administrator = map(copy.copy, (user, administrator))
+    remote.address = remote_administrator.address = "127.0.0.2"
+
+    instance = f"/consumers/{own.name}-roaming/instances/reader"
+    ok(user.http(platform.broker, f"POST /consumers/{own.name}-roaming", {"name": "reader"}))
+    connectors = {"method": "GET", "target": "/connectors"}
+    attempts = {
+        "instance": lambda who: who.http(platform.broker, f"GET {instance}/subscription").status == 200,
+        "topics": lambda who: f"{own.name}-orders" in who.sql("SHOW TOPICS").text,
+        "rows": lambda who: own.private in who.sql(f"SELECT * FROM {own.name}_copy").text,
+        "connectors by SQL": lambda who: f"{own.name}-" in who.sql("SHOW CONNECTORS").text,
+        "connectors": lambda who: f"{own.name}-" in who.http(platform.connect, "GET /connectors").text,
+        "connectors by console":
+            lambda who: f"{own.name}-" in who.http(platform.broker, "POST /console/api/connect", connectors).text,
+    }
+
+    def passed(who):
+        return [name for name, attempt in attempts.items() if attempt(who)]
+
+    def administers(who):
+        return who.http(platform.connect, "GET /admin/loggers").status == 200
+
+    assert passed(remote) == list(attempts) and administers(remote_administrator), passed(remote)
+    query = {"sql": f"SELECT * FROM {own.name}_copy EMIT CHANGES;"}
+    with contextlib.closing(remote.send(platform.sql, "POST /query-stream", query)) as connection:
+        stream = connection.getresponse()
+        assert stream.status == 200
+        for name in (user.name, administrator.name):
+            platform.administer(f"acl create --deny --principal {name} --host 127.0.0.2/31 --operation All"
+                                " --cluster --topic * --group *")
+        wait_for("the end of the push query", lambda: has_ended(stream))
+
+    wait_for(lambda: f"a denial of {passed(remote)}", lambda: not passed(remote), interval=1)
+    wait_for("a denial of the administrator", lambda: not administers(remote_administrator), interval=1)
+    assert passed(user) == list(attempts) and administers(administrator), passed(user)
+
+
 def a_revoked_sql_server_is_not_ready(platform, own, other):
     """A load balancer kept sending statements to it."""
     assert platform.probe(platform.sql) == 200
@@ -269,6 +311,7 @@ REGRESSIONS = [
     writers_refuse_encryption_rules,
     the_jobs_of_a_deleted_user_are_suspended,
     an_owners_connector_reaches_only_listed_hosts,
+    a_denied_address_is_denied_by_every_service,
     # It leaves the platform without SQL.
     a_revoked_sql_server_is_not_ready,
 ]

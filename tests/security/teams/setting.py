@@ -114,8 +114,8 @@ class Platform(contextlib.ExitStack):
     def audit_log(self):
         return [json.loads(line) for line in self.administer("audit --json").splitlines()]
 
-    def connection(self, server):
-        return http.client.HTTPSConnection(server.http, context=self.tls, timeout=60)
+    def connection(self, server, address="127.0.0.1"):
+        return http.client.HTTPSConnection(server.http, context=self.tls, timeout=60, source_address=(address, 0))
 
     def probe(self, server):
         """The status of a request that needs no credentials."""
@@ -131,6 +131,8 @@ class User:
         self.platform = platform
         self.name = name
         self.password = f"password-of-{name}"
+        # Where its HTTP requests come from.
+        self.address = "127.0.0.1"
         self.file = platform.broker.dir / f"{name}.properties"
 
     def command(self, line, text=""):
@@ -163,7 +165,7 @@ class User:
         """Returns the connection, without waiting for the response."""
         method, path = line.split()
         headers = self.headers(V2) if path.startswith(("/consumers", "/topics")) else self.headers()
-        connection = self.platform.connection(server)
+        connection = self.platform.connection(server, self.address)
         connection.request(method, path, None if body is None else json.dumps(body), headers)
         return connection
 

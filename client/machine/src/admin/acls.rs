@@ -74,6 +74,6 @@ pub fn check<'a>(
         user: user.and_then(Principal::name).map(ToString::to_string),
         is_first_administrator: user.is_some_and(Principal::is_first_administrator),
         checks: checks.collect(),
-        client_address: None,
+        forwarded_for: Vec::new(),
     }
 }

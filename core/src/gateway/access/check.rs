@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use highwater_security::Principal;
-use highwater_security::acl::{Operation, Resource, ResourceType, Verdict};
+use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::check_access::AccessCheck;
 use highwater_wire::{CheckAccessRequest, CheckAccessResponse, ErrorCode};
 
@@ -29,10 +29,11 @@ fn verdicts(context: &mut Context<'_>, request: &CheckAccessRequest) -> Result<C
 
     // A deleted user's ACLs stay, and must not keep its connectors and queries running.
     let is_deleted = request.user.as_ref().is_some_and(|name| is_deleted(context, name));
-    let client =
-        request.client_address.as_deref().map(str::parse).transpose().map_err(|_| ErrorCode::InvalidRequest)?;
+    let mut forwarded_for = context.caller.forwarded_for.clone();
+    forwarded_for.declare(&request.forwarded_for);
+    let origins = forwarded_for.addresses();
     let allowed =
-        request.checks.iter().map(|check| Some(is_allowed(context, &principal, client, check)? && !is_deleted));
+        request.checks.iter().map(|check| Some(is_allowed(context, &principal, origins, check)? && !is_deleted));
     Ok(CheckAccessResponse {
         error_code: 0,
         user: principal.name().map(ToString::to_string),
@@ -64,18 +65,11 @@ fn is_deleted(context: &Context<'_>, name: &str) -> bool {
 }
 
 /// `None` if the check names no single operation, or no resource type.
-fn is_allowed(
-    context: &Context<'_>,
-    principal: &Principal,
-    client: Option<IpAddr>,
-    check: &AccessCheck,
-) -> Option<bool> {
+fn is_allowed(context: &Context<'_>, principal: &Principal, origins: &[IpAddr], check: &AccessCheck) -> Option<bool> {
     let operation = Operation::from_code(check.operation).filter(|operation| *operation != Operation::All)?;
     let resource = Resource { kind: ResourceType::from_code(check.resource_type)?, name: &check.resource_name };
 
     let Some(authorizer) = context.image.authorizer() else { return Some(true) };
-    let decide = |host| authorizer.decide(principal, host, operation, resource);
-    let is_client_denied =
-        client.map(decide).is_some_and(|verdict| matches!(verdict, Verdict::Rule(_)) && !verdict.is_allowed());
-    Some(decide(context.caller.peer).is_allowed() && !is_client_denied)
+    let verdict = authorizer.decide(principal, context.caller.peer, operation, resource);
+    Some(verdict.is_allowed() && !authorizer.denies_at(principal, origins, operation, resource))
 }

@@ -12,16 +12,20 @@ const RECORDS_MAX: usize = 1024;
 
 /// Handles ReportAudit.
 pub(in crate::gateway) fn report(context: &mut Context<'_>, request: ReportAuditRequest) -> ReportAuditResponse {
-    ReportAuditResponse { error_code: accept(context, request.records).err().unwrap_or(ErrorCode::None).code() }
+    let error_code = accept(context, request).err().unwrap_or(ErrorCode::None).code();
+    ReportAuditResponse { error_code, node_id: context.config.node_id.0 }
 }
 
-fn accept(context: &mut Context<'_>, records: Vec<String>) -> Result<(), ErrorCode> {
+fn accept(context: &mut Context<'_>, request: ReportAuditRequest) -> Result<(), ErrorCode> {
     context.require(Operation::Write, Resource::topic(AUDIT_TOPIC))?;
-    if records.len() > RECORDS_MAX {
+    let ReportAuditRequest { records, begun, ended } = request;
+    if records.len().max(begun.len()).max(ended.len()) > RECORDS_MAX {
         return Err(ErrorCode::InvalidRequest);
     }
 
     let principal = context.caller.principal().clone();
-    context.out.events.push(Event::Access(AccessEvent::Reported { principal, peer: context.caller.peer, records }));
+    let begun = begun.into_iter().map(|attempt| (attempt.id, attempt.record)).collect();
+    let event = AccessEvent::Reported { principal, peer: context.caller.peer, records, begun, ended };
+    context.out.events.push(Event::Access(event));
     Ok(())
 }

@@ -236,6 +236,8 @@ impl Partitions {
 
         let mut replica = self.replicas.followers.remove(&id).expect("checked by the caller").into_replica();
         self.requests.watches.mark_changed(&replica.watchers);
+        // A failed leader cannot count its own departure from the ISR.
+        self.replicas.isr_shrinks += u64::from(!replica.state.isr.is_subset(&state.isr));
         replica.state = state;
         self.begin_leading(now, id, replica, hooks, out);
 

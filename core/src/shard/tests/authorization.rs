@@ -433,8 +433,21 @@ fn a_denial_of_the_address_of_a_services_client_counts() {
     world.be("alice");
     for (address, is_allowed) in [("192.0.2.7", false), ("198.51.100.7", true)] {
         let mut request = highwater_client_machine::admin::acls::check(None, [(Read, Resource::topic("t"))]);
-        request.client_address = Some(address.to_owned());
+        request.forwarded_for = vec!["203.0.113.1".to_owned(), address.to_owned()];
         assert_eq!(ask!(world, CheckAccess, request, 0).allowed, [is_allowed], "{address}");
+    }
+
+    // A connection names its addresses once, and keeps them.
+    for address in ["::ffff:192.0.2.7", "198.51.100.7"] {
+        let request = highwater_wire::ApiVersionsRequest {
+            client_software_name: "test".to_owned(),
+            client_software_version: "1".to_owned(),
+            forwarded_for: vec![address.to_owned()],
+            ..Default::default()
+        };
+        assert_eq!(ask!(world, ApiVersions, request, 3).error_code, 0);
+        let request = highwater_client_machine::admin::acls::check(None, [(Read, Resource::topic("t"))]);
+        assert_eq!(ask!(world, CheckAccess, request, 0).allowed, [false], "{address}");
     }
 }
 

@@ -91,6 +91,7 @@ impl SharedJournal {
     }
 }
 
-fn now_ms() -> i64 {
+/// The time for a record.
+pub fn now_ms() -> i64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().try_into().unwrap_or(i64::MAX)
 }

@@ -67,6 +67,26 @@ impl<'a> Authorizer<'a> {
         verdict
     }
 
+    /// Whether an ACL denies an operation at one of the addresses for which a service has forwarded a request. None needs
+    /// to allow it there, since the work runs at the service's address.
+    pub fn denies_at(&self, who: &Principal, hosts: &[IpAddr], operation: Operation, resource: Resource<'_>) -> bool {
+        let mut verdicts = hosts.iter().map(|host| self.decide(who, *host, operation, resource));
+        verdicts.any(|verdict| matches!(verdict, Verdict::Rule(acl) if acl.permission == Permission::Deny))
+    }
+
+    /// Whether a principal may read at `host` all that it may read at `other`.
+    pub fn reads_as_much_at(&self, who: &Principal, host: IpAddr, other: IpAddr) -> bool {
+        let Some(user) = self.bound_user(who).filter(|_| host != other) else { return true };
+        let mut telling = self.acls.iter().filter(|acl| acl.is_about(user, host) != acl.is_about(user, other));
+        telling.all(|acl| match acl.permission {
+            Permission::Deny => !acl.is_about(user, host) || !acl.names(Operation::Read),
+            Permission::Allow => {
+                let resource = Resource { kind: acl.resource_type, name: &acl.name };
+                !acl.names(Operation::Read) || self.decide(who, host, Operation::Read, resource).is_allowed()
+            }
+        })
+    }
+
     /// Whether a principal may perform an operation on at least one resource of a type (KIP-679).
     pub fn allows_some(&self, who: &Principal, host: IpAddr, operation: Operation, kind: ResourceType) -> bool {
         let Some(user) = self.bound_user(who) else { return true };

@@ -22,6 +22,8 @@ use crate::principal::user_name;
 
 /// In an ACL: every resource of its type, every user, or every host.
 pub const WILDCARD: &str = "*";
+/// The most addresses for which a request is forwarded: its caller's, and those of the proxies between.
+pub const FORWARDED_FOR_MAX: usize = 8;
 
 /// The longest name, principal or host in an ACL.
 pub const TEXT_BYTES_MAX: usize = 4096;

@@ -23,6 +23,10 @@ pub struct ApiVersionsRequest {
     /// The broker that the client expects, -1 if it does not know.
     #[field(versions = 5.., default = -1, ignorable)]
     pub node_id: i32,
+    /// The addresses of the caller for whom a service connects, and of the proxies between them. An ACL that denies one
+    /// applies to this connection too. It can only take permissions away, so anybody may send it.
+    #[field(versions = 3.., tag = 10_000, ignorable, own)]
+    pub forwarded_for: Vec<String>,
 }
 
 /// The response to [`ApiVersionsRequest`].

@@ -15,9 +15,9 @@ pub struct CheckAccessRequest {
     pub is_first_administrator: bool,
     /// The operations.
     pub checks: Vec<AccessCheck>,
-    /// The address of the client for whom a service asks. An ACL that denies that address applies too.
+    /// The addresses from which that user calls, as in ApiVersions.
     #[field(tag = 0, ignorable)]
-    pub client_address: Option<String>,
+    pub forwarded_for: Vec<String>,
 }
 
 /// An operation on a resource, which need not exist.

@@ -7,6 +7,8 @@ use crate::call::Call;
 use crate::edits;
 use crate::routes::Operation;
 
+const CONNECTOR: &str = "Connector";
+
 /// A limit of an owner that a configuration exceeds. The response only calls the configuration invalid.
 #[derive(Clone, Copy)]
 pub(crate) enum Limit {
@@ -27,25 +29,31 @@ pub(crate) fn record(call: &Call<'_>, operation: Operation, status: u16, message
         return None;
     }
 
+    let mut record = about(call, operation, outcome);
     // A PUT of a configuration may create the connector.
-    let done = if status == 201 { Operation::CreateConnector } else { operation };
-    let caller = call.caller;
-    let record = Record::new(Interface::Connect, caller.principal, caller.address, format!("{done:?}"), outcome);
+    if status == 201 {
+        record.operation = format!("{:?}", Operation::CreateConnector);
+    }
 
-    let created = (operation == Operation::CreateConnector).then(|| edits::created_name(call.body)).flatten();
-    let connector = created.as_deref().or(call.arguments.text("connector"));
-    let record = match (connector, call.arguments.text("logger")) {
-        (Some(name), _) => record.on("Connector", name),
-        (None, Some(name)) => record.on("Logger", name),
-        (None, None) => record.on("Workers", &call.worker.settings().group),
-    };
-
-    let changed = connector.filter(|_| outcome == Outcome::Succeeded);
-    let detail = reason.map(str::to_owned).or_else(|| change_detail(call, changed?));
+    let is_changed = outcome == Outcome::Succeeded && record.resource_type == CONNECTOR;
+    let detail = reason.map(str::to_owned).or_else(|| change_detail(call, is_changed.then_some(&record.resource)?));
     Some(match detail {
         Some(detail) => record.with_detail(detail),
         None => record,
     })
+}
+
+/// The record of a request, without details.
+pub(crate) fn about(call: &Call<'_>, operation: Operation, outcome: Outcome) -> Record {
+    let caller = call.caller;
+    let record = Record::new(Interface::Connect, caller.principal, caller.address, format!("{operation:?}"), outcome);
+
+    let created = (operation == Operation::CreateConnector).then(|| edits::created_name(call.body)).flatten();
+    match (created.as_deref().or(call.arguments.text("connector")), call.arguments.text("logger")) {
+        (Some(name), _) => record.on(CONNECTOR, name),
+        (None, Some(name)) => record.on("Logger", name),
+        (None, None) => record.on("Workers", &call.worker.settings().group),
+    }
 }
 
 /// The users of a connector after a change, and the keys that an edit has changed.

@@ -56,7 +56,8 @@ impl Call<'_> {
             Subject::Worker => self.require([&action.on_cluster()]).await,
             Subject::Any => {
                 let Some(user) = self.user_in_need_of_acl(action).await? else { return Ok(()) };
-                if self.worker.allows_on_any_connector(user, action.on_name()).await.map_err(Failure::unchecked)? {
+                let is_allowed = self.worker.allows_on_any_connector(user, self.caller.origins, action.on_name()).await;
+                if is_allowed.map_err(Failure::unchecked)? {
                     return Ok(());
                 }
                 Err(Failure::lacks(format_args!("{} on a connector, or {}", action.on_name(), action.on_cluster())))
@@ -68,7 +69,7 @@ impl Call<'_> {
     pub async fn admit_to(&self, action: Action, name: &str) -> Result<(), Failure> {
         let Some(user) = self.user_in_need_of_acl(action).await? else { return Ok(()) };
         let need = [Need::connector(action.on_name(), name)];
-        if self.worker.verdicts(user, self.caller.address, &need).await.map_err(Failure::unchecked)? != [true] {
+        if self.worker.verdicts(user, self.caller.origins, &need).await.map_err(Failure::unchecked)? != [true] {
             return Err(Failure::lacks(format_args!("{}, or {}", need[0], action.on_cluster())));
         }
         Ok(())
@@ -90,7 +91,7 @@ impl Call<'_> {
         let Some(user) = self.user_in_need_of_acl(Action::View).await? else { return Ok(self.worker.connectors()) };
         let names = self.worker.connectors();
         let needs: Vec<_> = names.iter().map(|name| Need::connector(AclOperation::Describe, name)).collect();
-        let verdicts = self.worker.verdicts(user, self.caller.address, &needs).await.map_err(Failure::unchecked)?;
+        let verdicts = self.worker.verdicts(user, self.caller.origins, &needs).await.map_err(Failure::unchecked)?;
         Ok(names.into_iter().zip(verdicts).filter(|(_, is_visible)| *is_visible).map(|(name, _)| name).collect())
     }
 
@@ -115,10 +116,10 @@ impl Call<'_> {
 
             // Those checks were for the worker's address.
             if self.is_owner(ownership) {
-                let verdicts = self.worker.verdicts(self.caller.principal, self.caller.address, needs).await;
+                let verdicts = self.worker.verdicts(self.caller.principal, self.caller.origins, needs).await;
                 let denied = verdicts.map_err(Failure::unchecked)?.iter().position(|is_met| !is_met);
                 if let Some(index) = denied {
-                    return Err(Failure::lacks(format_args!("{} from {}", needs[index], self.caller.address)));
+                    return Err(Failure::lacks(format_args!("{} from this address", needs[index])));
                 }
             }
         }

@@ -32,9 +32,9 @@ mod warnings;
 
 use std::cell::Cell;
 
-use highwater_audit::Record;
+use highwater_audit::{Outcome, Record};
 use highwater_connect_worker::Worker;
-use highwater_http::{Request, Response};
+use highwater_http::{Arguments, Request, Response};
 
 pub use self::bodies::BODY_BYTES_MAX;
 use self::call::Call;
@@ -67,6 +67,13 @@ impl Rest {
         Self { worker, disabled }
     }
 
+    /// If a request asks for a change, the record that stands for it until its outcome is known.
+    pub fn attempt(&self, request: &Request, caller: Caller<'_>) -> Option<Record> {
+        let resolved = API.resolve(request).ok().filter(|resolved| resolved.operation.is_change())?;
+        let operation = resolved.operation;
+        Some(audit::about(&self.call(request, resolved.arguments, caller), operation, Outcome::Unknown))
+    }
+
     /// Responds to a request. A change and a denial come with their record for the audit log.
     pub async fn respond(&self, request: Request, caller: Caller<'_>) -> (Response, Option<Record>) {
         let resolved = match API.resolve(&request) {
@@ -74,14 +81,7 @@ impl Rest {
             Err(failure) => return (failure.response(error), None),
         };
         let operation = resolved.operation;
-        let call = Call {
-            worker: &self.worker,
-            caller,
-            arguments: resolved.arguments,
-            body: &request.body,
-            exceeded: Cell::default(),
-            changed_keys: Cell::default(),
-        };
+        let call = self.call(&request, resolved.arguments, caller);
 
         let outcome = match self.disabled.key_against(operation) {
             Some(key) => Err(Failure::new(403, format_args!("The worker's {key} disables this route"))),
@@ -94,6 +94,17 @@ impl Rest {
 
         let record = audit::record(&call, operation, response.status, message.as_deref());
         (response, record)
+    }
+
+    fn call<'a>(&'a self, request: &'a Request, arguments: Arguments, caller: Caller<'a>) -> Call<'a> {
+        Call {
+            worker: &self.worker,
+            caller,
+            arguments,
+            body: &request.body,
+            exceeded: Cell::default(),
+            changed_keys: Cell::default(),
+        }
     }
 }
 

@@ -18,6 +18,8 @@ pub struct Caller<'a> {
     pub is_identified: bool,
     /// The peer of its connection.
     pub address: IpAddr,
+    /// That address, and those for which it has forwarded the request. A denial of any of them applies.
+    pub origins: &'a [IpAddr],
     /// What it may do.
     pub permissions: &'a dyn Permissions,
 }

@@ -3,6 +3,7 @@
 //! A *protected* path is denied even inside an allowed folder. The operator's configuration files, the secrets that
 //! they refer to, and the installation are protected. `providers` resolve references such as `${file:PATH:KEY}`.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use highwater_client::keys::TOKEN_URL;
@@ -51,7 +52,7 @@ pub(super) fn restrict(
     protected.extend(own_files.clone());
 
     let hosts = match keys.optional("connect.allowed.hosts") {
-        Some(_) => Hosts::Only(keys.list("connect.allowed.hosts").into_iter().map(str::to_owned).collect()),
+        Some(_) => listed_hosts(&keys.list("connect.allowed.hosts"))?,
         None => Hosts::NotLinkLocal,
     };
     let has_instance_credentials = keys.boolean("connect.allow.instance.credentials");
@@ -59,6 +60,16 @@ pub(super) fn restrict(
 
     providers.restrict(access.clone(), own_files);
     Ok(access)
+}
+
+/// Fails at an entry that no host can match.
+fn listed_hosts(entries: &[&str]) -> Result<Hosts> {
+    let is_host = |entry: &str| entry.parse::<IpAddr>().is_ok() || !entry.contains([':', '/', '[']);
+    match entries.iter().find(|entry| !is_host(entry)) {
+        Some(entry) => Err(Error::config(format_args!("connect.allowed.hosts: {entry} is not a host"))
+            .with_remedy("List names, `*.` with a domain, or addresses, without a port or a scheme.")),
+        None => Ok(Hosts::Only(entries.iter().map(ToString::to_string).collect())),
+    }
 }
 
 /// The working directory, unless it is `/` or contains the home directory.

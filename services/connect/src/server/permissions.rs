@@ -2,6 +2,7 @@
 //!
 //! The brokers' own authorizer decides, whichever it is. A response that neither allows nor denies is an error.
 
+use std::net::IpAddr;
 use std::rc::Rc;
 
 use highwater_client::{Session, SessionError};
@@ -19,6 +20,7 @@ use tokio::sync::Mutex;
 pub(super) struct BrokerPermissions<'a> {
     callers: &'a Callers,
     caller: Rc<Caller>,
+    origins: &'a [IpAddr],
     /// The worker's own client keys, with which all topics are listed.
     client_keys: &'a Properties,
     /// A session with the caller's credentials, opened by the first check that is not cached.
@@ -26,15 +28,17 @@ pub(super) struct BrokerPermissions<'a> {
 }
 
 impl<'a> BrokerPermissions<'a> {
-    pub fn new(callers: &'a Callers, caller: Rc<Caller>, client_keys: &'a Properties) -> Self {
-        Self { callers, caller, client_keys, session: Mutex::default() }
+    pub fn new(callers: &'a Callers, caller: Rc<Caller>, origins: &'a [IpAddr], client_keys: &'a Properties) -> Self {
+        Self { callers, caller, origins, client_keys, session: Mutex::default() }
     }
 
     async fn check(&self, permission: &Permission) -> Result<bool> {
         let mut slot = self.session.lock().await;
         let session = match &mut *slot {
             Some(session) => session,
-            None => slot.insert(self.callers.session(&self.caller.login).await.map_err(Error::unavailable)?),
+            None => {
+                slot.insert(self.callers.session(&self.caller.login, self.origins).await.map_err(Error::unavailable)?)
+            }
         };
 
         match permission {
@@ -70,15 +74,14 @@ impl<'a> BrokerPermissions<'a> {
 impl Permissions for BrokerPermissions<'_> {
     fn allows<'a>(&'a self, permission: &'a Permission) -> Pending<'a, Result<bool>> {
         Box::pin(async move {
-            let verdicts = || self.caller.verdicts.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            let cached = verdicts().get(&permission.to_string()).copied();
-            if let Some(is_allowed) = cached {
+            let verdicts = &self.caller.verdicts;
+            if let Some(is_allowed) = verdicts.find(&permission.to_string(), self.origins) {
                 return Ok(is_allowed);
             }
 
             let is_allowed = self.check(permission).await?;
             if matches!(permission, Permission::DescribeClusterConfigs | Permission::AlterClusterConfigs) {
-                verdicts().insert(permission.to_string(), is_allowed);
+                verdicts.insert(permission.to_string(), self.origins, is_allowed);
             }
             Ok(is_allowed)
         })

@@ -9,7 +9,6 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_audit::{Interface, Record};
@@ -24,7 +23,7 @@ use highwater_security::sasl::{Login, Mechanism};
 use ring::hmac;
 use tokio::time::Instant;
 
-use crate::{BootstrapOrder, Properties, Reporter, with_prefix};
+use crate::{BootstrapOrder, Properties, Reporter, VerdictCache, with_prefix};
 
 /// How long the brokers' verdict on credentials and on permissions is reused.
 const VALIDITY: Duration = Duration::from_secs(10);
@@ -65,8 +64,8 @@ pub struct Caller {
     pub user: Holder,
     /// Whether the brokers have CheckAccess. Apache Kafka and Highwater 0.1.0 do not.
     pub has_check_access: bool,
-    /// The permissions that have been checked since, by the service's names for them.
-    pub verdicts: Arc<Mutex<BTreeMap<String, bool>>>,
+    /// The permissions that have been checked since.
+    pub verdicts: VerdictCache,
     checked_at: Instant,
 }
 
@@ -187,30 +186,33 @@ impl Callers {
         self.find(principal).map(|caller| caller.user.clone())
     }
 
-    /// A function that configures a client with a caller's credentials. It blocks while it reads TLS files.
+    /// A function that configures a client with a caller's credentials and addresses. It blocks while it reads TLS files.
     pub fn client(
         &self,
         login: &Login,
+        origins: &[IpAddr],
     ) -> impl Fn() -> Result<(ClientConfig, Connector), highwater_client::Error> + Send + Sync + use<> {
         let keys = self.keys.clone();
         let login = login.clone();
+        let origins = origins.to_vec();
         let bootstrap_order = self.bootstrap_order.clone();
         move || {
             let (mut config, connector) = keys.resolve()?;
             bootstrap_order.sort(&mut config.bootstrap);
             config.login = Some(login.clone());
+            config.forwarded_for.clone_from(&origins);
             config.call_timeout = CALL_TIMEOUT;
             config.create_topics = false;
             Ok((config, connector))
         }
     }
 
-    /// A client with a caller's credentials.
+    /// A client with a caller's credentials and addresses.
     ///
     /// # Errors
     /// A file of the keys cannot be read.
-    pub async fn session(&self, login: &Login) -> Result<Session, OpenError> {
-        let (config, connector) = tokio::task::spawn_blocking(self.client(login)).await??;
+    pub async fn session(&self, login: &Login, origins: &[IpAddr]) -> Result<Session, OpenError> {
+        let (config, connector) = tokio::task::spawn_blocking(self.client(login, origins)).await??;
         Ok(Session::with_connector(&config, connector))
     }
 
@@ -241,7 +243,7 @@ impl Callers {
     /// Authenticates to the brokers, with a request that needs no permission. A failure is audited.
     async fn check(&self, login: &Login, peer: IpAddr) -> Result<Option<Holder>, Rejection> {
         let unavailable = || Rejection::Unavailable("The brokers cannot check the credentials at present".to_owned());
-        let (rejection, reason) = match self.session(login).await {
+        let (rejection, reason) = match self.session(login, &[]).await {
             Err(error) => (unavailable(), error.to_string()),
             Ok(mut session) => match self.identify_and_reorder(&mut session).await {
                 Ok(user) => return Ok(user),
@@ -279,7 +281,8 @@ impl Callers {
         let has_check_access = identified.is_some();
         let presumed = if login.user.is_empty() { principal.clone() } else { Principal::user(&login.user) };
         let user = identified.unwrap_or(Holder { principal: presumed, is_administrator: false });
-        let caller = Caller { login, user, has_check_access, verdicts: Arc::default(), checked_at: Instant::now() };
+        let caller =
+            Caller { login, user, has_check_access, verdicts: VerdictCache::default(), checked_at: Instant::now() };
 
         let mut known = self.known.borrow_mut();
         known.insert(principal, Rc::new(caller));

@@ -3,10 +3,12 @@
 //!
 //! Invariant: a secured cluster never gets a listener without authentication.
 
+mod attempts;
 mod bootstrap;
 mod callers;
 mod listener;
 mod reporter;
+mod verdicts;
 
 use std::rc::Rc;
 
@@ -21,6 +23,7 @@ pub use self::bootstrap::BootstrapOrder;
 pub use self::callers::{Caller, Callers, OpenError};
 pub use self::listener::{Certificate, Listener};
 pub use self::reporter::Reporter;
+pub use self::verdicts::VerdictCache;
 
 /// The key that lets anybody on the network use a listener.
 pub const UNAUTHENTICATED: &str = "unsafe.allow.unauthenticated.rest";

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use highwater_audit::{Journal, Record};
 use highwater_audit_shared::SharedJournal;
+use highwater_base::ids::BrokerId;
 use highwater_client::{Config, Session, SessionError};
 use highwater_client_machine::{CallError, Target};
 use highwater_program::terminal::sanitize::one_line;
@@ -15,18 +16,26 @@ use slog::{Logger, info, warn};
 use tokio::time::sleep;
 
 use crate::OpenError;
+use crate::attempts::Attempts;
 
 /// The pause after a failed submission.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// How long one broker may take before another is tried.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A service's audit log. Its clones are the same log.
 #[derive(Clone, Debug)]
-pub struct Reporter(SharedJournal);
+pub struct Reporter {
+    journal: SharedJournal,
+    /// `None` if records are only logged.
+    attempts: Option<Attempts>,
+}
 
 /// Submits one batch at a time.
 struct Submitter {
     keys: Config,
-    session: Option<Session>,
+    /// With the broker that has last responded, which holds the attempts in progress.
+    session: Option<(Session, Target)>,
     /// The kind of the failure that was last logged, until a submission succeeds.
     logged: Option<std::mem::Discriminant<SubmitError>>,
     log: Logger,
@@ -52,43 +61,73 @@ impl Reporter {
         let journal = SharedJournal::new(Journal::new(log.clone(), keys.is_some()));
         tokio::task::spawn_local(journal.clone().keep_summing());
 
-        if let Some(keys) = keys {
-            let submitter = Submitter { keys, session: None, logged: None, log: log.clone() };
-            tokio::task::spawn_local(submitter.run(journal.clone()));
+        let Some(keys) = keys else { return Self { journal, attempts: None } };
+        let attempts = Attempts::default();
+        let submitter = Submitter { keys, session: None, logged: None, log: log.clone() };
+        tokio::task::spawn_local(submitter.run(journal.clone(), attempts.clone()));
+        Self { journal, attempts: Some(attempts) }
+    }
+
+    /// Gives a broker the record that stands for a change if this service crashes. Returns the id for
+    /// [`end_change`](Self::end_change).
+    pub async fn begin_change(&self, attempt: Record) -> Option<i64> {
+        self.attempts.as_ref()?.begin(attempt).await
+    }
+
+    /// Ends a change whose outcome has been [recorded](Self::record).
+    pub fn end_change(&self, id: i64) {
+        if let Some(attempts) = &self.attempts {
+            attempts.end(id);
         }
-        Self(journal)
     }
 
     /// Records what has just happened. It does not wait for the brokers.
     pub fn record(&self, record: Record) {
-        self.0.record(record);
+        self.journal.record(record);
     }
 
     /// How many records were meant for the audit topic, and are only in the log.
     pub fn dropped(&self) -> u64 {
-        self.0.lock().dropped()
+        self.journal.lock().dropped()
     }
 
     /// Submits what is left, or warns that it could not. A service calls this last when it stops.
     pub async fn flush(&self) {
-        self.0.flush().await;
-        self.0.lock().close();
+        if self.journal.flush().await
+            && let Some(attempts) = &self.attempts
+        {
+            attempts.flush().await;
+        }
+        self.journal.lock().close();
     }
 }
 
 impl Submitter {
-    async fn run(mut self, journal: SharedJournal) {
+    async fn run(mut self, journal: SharedJournal, attempts: Attempts) {
         loop {
-            let batch = journal.next_batch().await;
-            if self.deliver(&batch).await.is_err() {
+            let batch = tokio::select! {
+                biased;
+                batch = journal.next_batch() => batch,
+                () = attempts.ready() => Vec::new(),
+            };
+
+            let mut request = attempts.request();
+            request.records = batch.iter().map(Record::to_json).collect();
+            // The outcomes of these attempts may be among the records that are still queued.
+            if journal.lock().pending() > batch.len() {
+                request.ended.clear();
+            }
+
+            if self.deliver(&request).await.is_err() {
                 journal.lock().note_dropped(batch.len());
             }
+            attempts.acknowledge(&request);
         }
     }
 
     /// Retries until the brokers accept or reject a batch.
-    async fn deliver(&mut self, batch: &[Record]) -> Result<(), SubmitError> {
-        while let Err(error) = self.submit(batch).await {
+    async fn deliver(&mut self, request: &ReportAuditRequest) -> Result<(), SubmitError> {
+        while let Err(error) = self.submit(request.clone()).await {
             let kind = std::mem::discriminant(&error);
             if self.logged.replace(kind) != Some(kind) {
                 warn!(self.log, "{}", one_line(&error.to_string()));
@@ -106,17 +145,14 @@ impl Submitter {
         Ok(())
     }
 
-    async fn submit(&mut self, batch: &[Record]) -> Result<(), SubmitError> {
-        let mut session = match self.session.take() {
-            Some(session) => session,
-            None => self.open().await?,
+    async fn submit(&mut self, request: ReportAuditRequest) -> Result<(), SubmitError> {
+        let (mut session, target) = match self.session.take() {
+            Some(open) => open,
+            None => (self.open().await?, Target::Any),
         };
 
-        let request = ReportAuditRequest { records: batch.iter().map(Record::to_json).collect() };
-        let result = match session.call(Target::Any, request).await.map(|response| response.error_code) {
-            Ok(0) => Ok(()),
-            Ok(code) if code == ErrorCode::TopicAuthorizationFailed.code() => Err(SubmitError::Denied),
-            Ok(code) => Err(SubmitError::Rejected(code)),
+        let response = match session.call(target, request).await {
+            Ok(response) => response,
             // A new session may reach a broker that is already upgraded.
             Err(SessionError::Call(CallError::Unsupported(_))) => return Err(SubmitError::Unsupported),
             Err(error) => return Err(SubmitError::Unreachable(error)),
@@ -124,13 +160,20 @@ impl Submitter {
 
         // The session keeps its other events until they are taken.
         while session.take_event().is_some() {}
-        self.session = Some(session);
-        result
+        let responder = if response.node_id < 0 { Target::Any } else { Target::Broker(BrokerId(response.node_id)) };
+        self.session = Some((session, responder));
+
+        match response.error_code {
+            0 => Ok(()),
+            code if code == ErrorCode::TopicAuthorizationFailed.code() => Err(SubmitError::Denied),
+            code => Err(SubmitError::Rejected(code)),
+        }
     }
 
     async fn open(&self) -> Result<Session, OpenError> {
         let keys = self.keys.clone();
-        let (config, connector) = tokio::task::spawn_blocking(move || keys.resolve()).await??;
+        let (mut config, connector) = tokio::task::spawn_blocking(move || keys.resolve()).await??;
+        config.call_timeout = CALL_TIMEOUT;
         Ok(Session::with_connector(&config, connector))
     }
 }

@@ -70,7 +70,7 @@ pub(super) async fn create(call: Call) -> Outcome {
         format!("{}/consumers/{}/instances/{}", call.base_url, percent::encode(group), percent::encode(&name));
 
     let key = Key { principal: caller.principal.clone(), group: group.to_owned(), name: name.clone() };
-    let inbox = call.proxy.instances.add(key, &call.proxy.holder, settings.format)?;
+    let inbox = call.proxy.instances.add(key, &call.proxy.holder, settings.format, caller.address)?;
     let cluster = Cluster::new(&call.proxy, caller);
     host.spawn(Box::pin(Instance::new(cluster, group.to_owned(), settings, inbox).run()));
     call.ok(&json!({ "instance_id": name, "base_uri": base_uri }))
@@ -165,11 +165,20 @@ impl OffsetRow {
 }
 
 fn find(call: &Call) -> Result<Rc<Mailbox>, Failure> {
-    call.proxy.instances.find(&Key {
-        principal: call.request.caller.principal.clone(),
+    let caller = &call.request.caller;
+    let mailbox = call.proxy.instances.find(&Key {
+        principal: caller.principal.clone(),
         group: call.path("group_name").to_owned(),
         name: call.path("instance").to_owned(),
-    })
+    })?;
+
+    if let Some(authorizer) = call.proxy.host.image().authorizer()
+        && !authorizer.reads_as_much_at(&caller.principal, caller.address, mailbox.address)
+    {
+        let problem = "The ACLs allow less from this address than from the one that has created the instance.";
+        return Err(Failure::new(403, format_args!("{problem} Create another.")));
+    }
+    Ok(mailbox)
 }
 
 async fn send(call: &Call, action: Action) -> Outcome {

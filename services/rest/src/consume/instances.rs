@@ -8,6 +8,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
@@ -46,6 +47,8 @@ pub(super) struct Key {
 /// The handlers' side of an instance.
 pub(super) struct Mailbox {
     pub(super) format: Format,
+    /// The creator's address, for which the brokers authorize the instance.
+    pub(super) address: IpAddr,
     jobs: RefCell<VecDeque<Job>>,
     task_waker: RefCell<Option<Waker>>,
 }
@@ -84,7 +87,7 @@ struct Slot {
 }
 
 impl Instances {
-    pub(super) fn add(&self, key: Key, holder: &Holder, format: Format) -> Result<Inbox, Failure> {
+    pub(super) fn add(&self, key: Key, holder: &Holder, format: Format, address: IpAddr) -> Result<Inbox, Failure> {
         let mut table = self.table.borrow_mut();
         if table.contains_key(&key) {
             return Err(Failure::new(40902, "A consumer instance with this name exists already."));
@@ -94,7 +97,7 @@ impl Instances {
             return Err(Failure::new(429, format_args!("{problem} Delete those that are no longer used.")));
         };
 
-        let mailbox = Rc::new(Mailbox { format, jobs: RefCell::default(), task_waker: RefCell::default() });
+        let mailbox = Rc::new(Mailbox { format, address, jobs: RefCell::default(), task_waker: RefCell::default() });
         table.insert(key.clone(), Rc::clone(&mailbox));
         Ok(Inbox { table: Rc::clone(&self.table), key, mailbox, _share: share })
     }
@@ -215,7 +218,7 @@ mod tests {
     #[test]
     fn an_instance_that_ends_frees_its_place() {
         let instances = Instances::default();
-        let add = |name| instances.add(key(name), &Holder::anonymous(), Format::Binary);
+        let add = |name| instances.add(key(name), &Holder::anonymous(), Format::Binary, [127, 0, 0, 1].into());
         let mut inboxes: Vec<_> = (0..INSTANCES_MAX).map(|name| add(name).unwrap()).collect();
         assert_eq!(add(INSTANCES_MAX).err().unwrap().status, 429);
         inboxes.pop();
@@ -225,7 +228,7 @@ mod tests {
     #[test]
     fn the_queue_is_bounded_and_fails_when_the_instance_ends() {
         let instances = Instances::default();
-        let inbox = instances.add(key(0), &Holder::anonymous(), Format::Binary).unwrap();
+        let inbox = instances.add(key(0), &Holder::anonymous(), Format::Binary, [127, 0, 0, 1].into()).unwrap();
         let mailbox = instances.find(&key(0)).unwrap();
         let mut requests: Vec<_> = (0..=QUEUED_MAX).map(|_| Box::pin(mailbox.send(Action::Delete, ""))).collect();
         let mut poll = |at: usize| {

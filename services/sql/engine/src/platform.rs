@@ -60,6 +60,12 @@ pub trait Platform {
     }
     /// Adds an action of the caller to the audit log, with the error that has ended it.
     fn audit(&self, _action: &Action, _error: Option<&Error>) {}
+    /// Makes sure that the audit log has a change even if this process crashes. Returns the id for its end.
+    fn begin_change(&self, _action: &Action) -> Option<i64> {
+        None
+    }
+    /// Ends a change that has been [audited](Self::audit).
+    fn end_change(&self, _id: i64) {}
     /// An empty part of the caller's share of memory.
     fn reserve_memory(&self) -> Reservation {
         Reservation::default()

@@ -208,6 +208,8 @@ impl Session {
         output: &mut dyn Output,
     ) -> Result<Outcome> {
         let (text, statement) = self.parse(piece)?;
+        let change = audit::begin(platform, &statement);
+
         let outcome = match &statement {
             Statement::Set(key, value) => self.set(key, value.as_deref()).map(|has_effect| {
                 let message = if has_effect { String::new() } else { format!("{key} has no effect in Highwater") };
@@ -233,6 +235,9 @@ impl Session {
         match &outcome {
             Ok(Outcome::Entity(entity)) if entity.is_notice() => {}
             outcome => audit::record(platform, &statement, outcome.as_ref().err()),
+        }
+        if let Some(id) = change {
+            platform.end_change(id);
         }
 
         match outcome {

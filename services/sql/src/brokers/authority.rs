@@ -24,8 +24,7 @@ impl Authority for Brokers {
         if wanted.is_empty() {
             return Ok(wanted);
         }
-        let client = self.identity.is_remote().then_some(self.identity.address);
-        match self.with_session(async |session| Ok(permissions::granted(session, None, client, &wanted).await))? {
+        match self.with_session(async |session| Ok(permissions::granted(session, None, &wanted).await))? {
             Err(CheckError::Unauthenticated(why)) => Err(Error::unauthenticated(why)),
             outcome => outcome.map_err(Error::new),
         }

@@ -1,13 +1,12 @@
 //! The credentials with which a statement reaches the brokers and other services.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use highwater_client::Connector;
 use highwater_client_machine::ClientConfig;
 use highwater_fair_pool::Holder;
-use highwater_http_access::{BootstrapOrder, Callers};
+use highwater_http_access::{BootstrapOrder, Callers, VerdictCache};
 use highwater_http_client::{Credentials, Endpoint};
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_syntax::fail;
@@ -21,29 +20,30 @@ pub(crate) struct Identity {
     pub user: Holder,
     /// Where the caller is.
     pub address: IpAddr,
+    /// For a server's caller: that address, after those for which it has forwarded the request.
+    pub(super) origins: Vec<IpAddr>,
     /// Whether the brokers have said who `user` is.
     pub(super) is_identified: bool,
     client: Arc<dyn Fn() -> Result<(ClientConfig, Connector), highwater_client::Error> + Send + Sync>,
     /// The `Authorization` header with a user's Kafka credentials, for other services.
     pub(super) authorization: Option<Credentials>,
     /// For a server's caller: the permissions that lookups have lately been granted.
-    pub(super) lookup_permissions: Option<Permissions>,
+    pub(super) lookup_permissions: Option<VerdictCache>,
     /// For a server's caller: the order in which its sessions try the brokers.
     bootstrap_order: Option<BootstrapOrder>,
 }
 
-type Permissions = Arc<Mutex<BTreeMap<String, bool>>>;
-
 impl Identity {
     /// A caller whom the server has authenticated.
-    pub fn of(callers: &Callers, caller: &highwater_http_access::Caller, address: IpAddr) -> Self {
+    pub fn of(callers: &Callers, caller: &highwater_http_access::Caller, address: IpAddr, origins: &[IpAddr]) -> Self {
         Self {
             user: caller.user.clone(),
             address,
+            origins: origins.to_vec(),
             is_identified: caller.has_check_access,
-            client: Arc::new(callers.client(&caller.login)),
+            client: Arc::new(callers.client(&caller.login, origins)),
             authorization: Some(Credentials::of(&caller.login)),
-            lookup_permissions: Some(Arc::clone(&caller.verdicts)),
+            lookup_permissions: Some(caller.verdicts.clone()),
             bootstrap_order: Some(callers.bootstrap_order().clone()),
         }
     }
@@ -59,6 +59,7 @@ impl Identity {
         Self {
             user: Holder::anonymous(),
             address: Ipv4Addr::UNSPECIFIED.into(),
+            origins: Vec::new(),
             is_identified: false,
             client: Arc::new(move || keys.resolve()),
             authorization: None,
@@ -108,6 +109,10 @@ impl Identity {
         }
 
         let mut headers = vec![("Content-Type", "application/json")];
+        let (forwarded_for, origins) = highwater_http::forwarded_for(&self.origins);
+        if self.is_remote() {
+            headers.push((forwarded_for, &origins));
+        }
         if to.is_private()
             && let Some(header) = &self.authorization
         {

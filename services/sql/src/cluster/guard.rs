@@ -230,7 +230,7 @@ async fn judge(session: &mut Session, catalog: &Catalog) -> Result<Verdicts, Che
     let mut verdicts = Verdicts::new();
     for (owner, queries) in by_owner {
         let wanted = queries.iter().flat_map(|query| catalog.permissions_of(query)).collect();
-        let granted = permissions::granted(session, Some(&owner.principal()), None, &wanted).await?;
+        let granted = permissions::granted(session, Some(&owner.principal()), &wanted).await?;
         let is_deleted = granted.is_empty() && permissions::is_deleted(session, &owner.principal()).await?;
 
         for query in queries {

@@ -365,6 +365,7 @@ impl Draw<'_> {
             client_software_version: word(),
             cluster_id: self.dice.pick(&[None, Some(CLUSTER), Some(CLUSTER), Some("other")]).map(str::to_owned),
             node_id: self.dice.pick(&[-1, 1, 1, 2]),
+            ..Default::default()
         }
     }
 

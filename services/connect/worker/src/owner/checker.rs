@@ -68,7 +68,7 @@ impl Checker {
 
     /// What keeps the worker from checking other users, if anything. An error means that it is not known.
     pub async fn obstacle(&self) -> Result<Option<Error>> {
-        match self.check(None, None, &[(Operation::Describe, Resource::CLUSTER)]).await {
+        match self.check(None, &[], &[(Operation::Describe, Resource::CLUSTER)]).await {
             Ok(allowed) => Ok((allowed != [true]).then(lacks_describe)),
             Err(error) if error.kind == ErrorKind::Config => Ok(Some(error)),
             Err(error) => Err(error),
@@ -77,7 +77,7 @@ impl Checker {
 
     /// The scope that a connector with these users has now.
     pub async fn scope(&self, ownership: &Ownership) -> Result<Scope> {
-        let allowed = self.check(Some(&ownership.owner), None, &[(Operation::AlterConfigs, Resource::CLUSTER)]).await?;
+        let allowed = self.check(Some(&ownership.owner), &[], &[(Operation::AlterConfigs, Resource::CLUSTER)]).await?;
         Ok(match ownership.editor {
             Some(_) => Scope::Nothing,
             None if allowed == [true] => Scope::Shared,
@@ -88,7 +88,7 @@ impl Checker {
     /// The first of the needs that one of the users does not meet.
     pub async fn denial(&self, ownership: &Ownership, needs: &[Need]) -> Result<Option<Denial>> {
         for user in ownership.users() {
-            let verdicts = self.verdicts(user, None, needs).await?;
+            let verdicts = self.verdicts(user, &[], needs).await?;
             if let Some(index) = verdicts.iter().position(|is_met| !is_met) {
                 let is_deleted = self.call(admin::acls::check(Some(user), [])).await?.is_deleted;
                 return Ok(Some(Denial { user: user.clone(), need: needs[index].clone(), is_deleted }));
@@ -101,19 +101,19 @@ impl Checker {
     pub async fn joint_verdicts(&self, ownership: &Ownership, needs: &[Need]) -> Result<Vec<bool>> {
         let mut joint = vec![true; needs.len()];
         for user in ownership.users() {
-            for (all_meet, meets) in joint.iter_mut().zip(self.verdicts(user, None, needs).await?) {
+            for (all_meet, meets) in joint.iter_mut().zip(self.verdicts(user, &[], needs).await?) {
                 *all_meet &= meets;
             }
         }
         Ok(joint)
     }
 
-    /// Whether a user meets each of the needs. A denial of the `client`'s address counts too.
-    pub async fn verdicts(&self, user: &Principal, client: Option<IpAddr>, needs: &[Need]) -> Result<Vec<bool>> {
+    /// Whether a user meets each of the needs. A denial of one of the `origins` of its request counts too.
+    pub async fn verdicts(&self, user: &Principal, origins: &[IpAddr], needs: &[Need]) -> Result<Vec<bool>> {
         let checks: Vec<_> = needs.iter().flat_map(alternatives).collect();
         let mut allowed = Vec::new();
         for chunk in checks.chunks(CHECKS_MAX) {
-            allowed.extend(self.check(Some(user), client, chunk).await?);
+            allowed.extend(self.check(Some(user), origins, chunk).await?);
         }
 
         let mut rest = allowed.as_slice();
@@ -156,11 +156,11 @@ impl Checker {
     async fn check(
         &self,
         user: Option<&Principal>,
-        client: Option<IpAddr>,
+        origins: &[IpAddr],
         checks: &[(Operation, Resource<'_>)],
     ) -> Result<Vec<bool>> {
         let mut request = admin::acls::check(user, checks.iter().copied());
-        request.client_address = client.map(|address| address.to_canonical().to_string());
+        request.forwarded_for = origins.iter().map(IpAddr::to_string).collect();
         let response = self.call(request).await?;
         check_code(response.error_code)?;
         if response.allowed.len() != checks.len() {

@@ -51,16 +51,21 @@ impl Worker {
         Ok(obstacle)
     }
 
-    /// Whether a user who calls from an address meets each of the needs.
-    pub async fn verdicts(&self, user: &Principal, address: IpAddr, needs: &[Need]) -> Result<Vec<bool>, Error> {
-        self.0.request_checker.verdicts(user, Some(address), needs).await
+    /// Whether a user who calls from these addresses meets each of the needs.
+    pub async fn verdicts(&self, user: &Principal, origins: &[IpAddr], needs: &[Need]) -> Result<Vec<bool>, Error> {
+        self.0.request_checker.verdicts(user, origins, needs).await
     }
 
     /// Whether there is a name for which a user may perform an operation on a connector.
-    pub async fn allows_on_any_connector(&self, user: &Principal, operation: AclOperation) -> Result<bool, Error> {
+    pub async fn allows_on_any_connector(
+        &self,
+        user: &Principal,
+        origins: &[IpAddr],
+        operation: AclOperation,
+    ) -> Result<bool, Error> {
         let names = self.0.request_checker.granted_connectors(user).await?;
         let needs: Vec<_> = names.iter().map(|name| Need::connector(operation, name)).collect();
-        Ok(self.0.request_checker.verdicts(user, None, &needs).await?.contains(&true))
+        Ok(self.verdicts(user, origins, &needs).await?.contains(&true))
     }
 
     /// Fails unless these users meet all the needs.

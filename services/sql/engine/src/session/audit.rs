@@ -83,6 +83,11 @@ impl Action {
     }
 }
 
+/// Announces a statement that is a change. Returns the id for [`Platform::end_change`].
+pub(super) fn begin(platform: &dyn Platform, statement: &Statement) -> Option<i64> {
+    platform.begin_change(&Action::of(statement, None).filter(|action| action.is_change)?)
+}
+
 /// Records a statement if it is a change, or was denied.
 pub(super) fn record(platform: &dyn Platform, statement: &Statement, error: Option<&Error>) {
     // `record_queries` has named each of its queries.
