@@ -189,9 +189,14 @@ impl Namesakes {
             if !is_unrelated || common.config.string("binary.handling.mode") != "bytes" {
                 return Err(suspicion(&column, &origin));
             }
-            let holders = excluded.holders(&column, &origin);
-            let field = common.field_name(name);
-            let probation = Probation { topic: Arc::clone(topic), field, origin, holders, compared_values: 0 };
+            let probation = Probation {
+                topic: Arc::clone(topic),
+                field: common.field_name(name),
+                holders: excluded.holders(&column, &origin),
+                is_former_name: excluded.is_former_name(name, &origin),
+                origin,
+                compared_values: 0,
+            };
             self.known.borrow_mut().probations.entry(column).or_insert(probation);
         }
         Ok(())

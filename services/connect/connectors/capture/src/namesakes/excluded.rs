@@ -55,6 +55,13 @@ impl ExcludedNames {
         self.originals.contains_key(table)
     }
 
+    /// Whether an origin's column has been renamed, and no excluded column has this name any more.
+    pub(super) fn is_former_name(&self, name: &str, origin: &str) -> bool {
+        let mut present = self.originals.values().flat_map(|original| &original.excluded);
+        present.clone().any(|(_, (_, other))| other == origin)
+            && present.all(|(other, _)| *other != name.to_lowercase())
+    }
+
     /// The tables and columns that hold the values of an origin, or of any other that has its name or that of `column`.
     pub(super) fn holders(&self, column: &str, origin: &str) -> BTreeSet<(String, String)> {
         let unqualified = |name: &str| name.rsplit('.').next().unwrap_or(name).to_lowercase();

@@ -39,6 +39,8 @@ pub(super) struct Probation {
     pub origin: String,
     /// The qualified tables and the columns that have the excluded values.
     pub holders: BTreeSet<(String, String)>,
+    /// Whether the excluded column has another name by now, which a plain copy would have too.
+    pub is_former_name: bool,
     pub compared_values: usize,
 }
 
@@ -82,9 +84,11 @@ impl Probation {
             }
         }
 
-        // New rows are filled with these, and any table may have them.
         values.remove("");
-        values.remove("0");
+        // Any table may have a 0, so it adds nothing to so weak a suspicion.
+        if self.is_former_name {
+            values.remove("0");
+        }
         Some(values)
     }
 
