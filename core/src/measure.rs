@@ -133,6 +133,8 @@ pub struct Traffic {
     pub records_in: u64,
     /// The bytes of their batches.
     pub bytes_in: u64,
+    /// Transaction markers that were appended.
+    pub markers_in: u64,
     /// Batches that were rejected.
     pub refused: u64,
     /// Bytes that consumers were given.
@@ -287,6 +289,7 @@ impl Traffic {
     fn add(&mut self, other: Self) {
         self.records_in += other.records_in;
         self.bytes_in += other.bytes_in;
+        self.markers_in += other.markers_in;
         self.refused += other.refused;
         self.bytes_out += other.bytes_out;
     }

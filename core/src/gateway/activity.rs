@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_security::acl::{Operation, Resource};
-use highwater_wire::describe_activity::{ActivitySample, LagActivity};
+use highwater_wire::describe_activity::{ActivitySample, LagActivity, TopicActivity};
 use highwater_wire::{DescribeActivityRequest, DescribeActivityResponse};
 
 use super::Gateway;
@@ -25,7 +25,11 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
     let select = |(at, sample): (usize, &Arc<ActivitySample>)| {
         let is_newest = at + 1 == context.activity.len();
         let is_listed = is_newest && topic.is_none() && group.is_none();
-        let has_topic = |name: &str| (is_listed || topic == Some(name)) && context.may_describe_topic(name);
+        let has_topic = |row: &&TopicActivity| {
+            // A group's rate is that of its offsets, less the markers of topics that other brokers may lead.
+            let corrects_group = is_newest && group.is_some() && row.marker_fraction > 0.0;
+            (is_listed || corrects_group || topic == Some(&row.name)) && context.may_describe_topic(&row.name)
+        };
         let has_group = |id: &str| (is_listed || group == Some(id)) && context.may_describe_group(id);
         let has_lag = |lag: &&LagActivity| {
             (is_listed || group == Some(&lag.group) || is_newest && topic == Some(&lag.topic))
@@ -42,7 +46,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
             time_ms: sample.time_ms,
             is_complete: sample.is_complete,
             broker: sample.broker.clone().filter(|_| has_totals),
-            topics: sample.topics.iter().filter(|it| has_topic(&it.name)).cloned().collect(),
+            topics: sample.topics.iter().filter(has_topic).cloned().collect(),
             groups: sample.groups.iter().filter(|it| has_group(&it.group)).cloned().collect(),
             lags,
             has_all_topics: sample.has_all_topics,

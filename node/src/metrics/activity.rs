@@ -44,6 +44,8 @@ const LOGGED_THROTTLES_MAX: usize = 5;
 #[derive(Default)]
 struct Counters {
     traffic: BTreeMap<TopicId, Traffic>,
+    /// Those of each topic's last interval with records, since a reader may be far behind.
+    marker_fractions: BTreeMap<TopicId, f64>,
     partitions: BTreeMap<PartitionId, Traffic>,
     produce: Histogram,
     positions: Positions,
@@ -189,6 +191,8 @@ impl Counters {
             topic.offsets += log.high_watermark.map_or(0, |end| (end.0 - log.start.0).max(0));
         }
         let before = std::mem::replace(&mut self.traffic, measures.traffic_by_topic());
+        self.update_marker_fractions(&before);
+
         let complete = |(id, topic): (TopicId, TopicActivity)| {
             let rate = |count: fn(&Traffic) -> u64| {
                 self.traffic.get(&id).map_or(0, count).saturating_sub(before.get(&id).map_or(0, count)) as f64 / seconds
@@ -198,10 +202,23 @@ impl Counters {
                 records_in_rate: rate(|it| it.records_in),
                 bytes_in_rate: rate(|it| it.bytes_in),
                 bytes_out_rate: rate(|it| it.bytes_out),
+                marker_fraction: self.marker_fractions.get(&id).copied().unwrap_or(0.0),
                 ..topic
             })
         };
         topics.into_iter().filter_map(complete).collect()
+    }
+
+    fn update_marker_fractions(&mut self, before: &BTreeMap<TopicId, Traffic>) {
+        self.marker_fractions.retain(|id, _| self.traffic.contains_key(id));
+        for (id, now) in &self.traffic {
+            let then = before.get(id).copied().unwrap_or_default();
+            let records = now.records_in.saturating_sub(then.records_in) as f64;
+            let markers = now.markers_in.saturating_sub(then.markers_in) as f64;
+            if records > 0.0 {
+                self.marker_fractions.insert(*id, markers / (records + markers));
+            }
+        }
     }
 
     /// The busiest partitions.

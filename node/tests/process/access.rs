@@ -145,6 +145,7 @@ fn what_would_never_match_is_rejected_and_health_names_what_kafka_s_api_has_stor
         ("user create User:bob", "does not include"),
         ("user create carl\t", "white space"),
         ("quota set producer_byte_rate=1 --user User:ann", "does not include"),
+        ("quota set producer_byte_rate=1 --client-id job-*", "would not match"),
     ] {
         let done = fixture.run("admin", line, "");
         assert!(done.code == 2 && done.stderr.contains(reason), "{line}: {done:?}");

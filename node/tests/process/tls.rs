@@ -10,6 +10,7 @@ use rcgen::{BasicConstraints, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, Ke
 
 use crate::broker::{Broker, free_port, highwater, refused};
 use crate::cli::{Done, finish};
+use crate::metrics::{get, sample};
 use crate::pki::{Pki, params};
 
 /// A broker with one listener `SSL`.
@@ -61,6 +62,20 @@ fn flags(pki: &Pki, keystore: impl AsRef<[u8]>, settings: &[&str]) -> Vec<String
     let settings = stores.iter().map(String::as_str).chain(settings.iter().copied());
     let listen = ["--listen", "SSL://127.0.0.1:0"];
     listen.into_iter().chain(settings.flat_map(|setting| ["--set", setting])).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_metric_has_the_time_until_the_certificate_expires() {
+    let pki = Pki::new("authority");
+    let mut own = params("broker", &["127.0.0.1"]);
+    own.not_after = date_time_ymd(2100, 1, 1);
+    let keystore = pki.sign(&own).pem();
+    let fixture = Fixture::with_keystore(pki, keystore, &["metrics.listener=127.0.0.1:0"]);
+
+    let scrape = get(fixture.broker.metrics(), "/metrics");
+    let left = sample(&scrape, r#"highwater_certificate_expiry_seconds{listener="SSL"}"#).unwrap();
+    let expiry = left + UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
+    assert!((expiry - own.not_after.unix_timestamp() as f64).abs() < 3600.0, "{left}");
 }
 
 #[track_caller]

@@ -107,7 +107,25 @@ impl Activity {
 
     async fn gather(call: &Call, request: DescribeActivityRequest) -> Result<Self, Failure> {
         let (responses, silent) = call.send_to_all(request).await?;
-        Ok(Self { brokers: responses.into_iter().map(|(id, response)| (id, response.samples)).collect(), silent })
+        let brokers = responses.into_iter().map(|(id, response)| (id, response.samples)).collect();
+        let mut activity = Self { brokers, silent };
+        activity.discount_markers();
+        Ok(activity)
+    }
+
+    /// Turns the groups' rates of offsets into rates of records.
+    fn discount_markers(&mut self) {
+        let mut fractions: BTreeMap<String, Vec<f64>> = BTreeMap::new();
+        for topic in self.newest().flat_map(|sample| &sample.topics).filter(|topic| topic.marker_fraction > 0.0) {
+            fractions.entry(topic.name.clone()).or_default().push(topic.marker_fraction);
+        }
+
+        let samples = self.brokers.iter_mut().flat_map(|(_, samples)| samples);
+        for lag in samples.flat_map(|sample| &mut sample.lags) {
+            if let Some(of_leaders) = fractions.get(&lag.topic) {
+                lag.committed_rate *= 1.0 - of_leaders.iter().sum::<f64>() / of_leaders.len() as f64;
+            }
+        }
     }
 
     pub fn newest(&self) -> impl Iterator<Item = &ActivitySample> {
@@ -316,6 +334,19 @@ mod tests {
         check(unmeasured(coordinator(5, &[30])), other(5), None);
         check(ActivitySample { is_complete: false, ..coordinator(5, &[]) }, other(5), None);
         check(ActivitySample { coverage: None, ..coordinator(5, &[40]) }, other(5), Some(40));
+    }
+
+    /// A sink was shown to read 8.8 records a second of a topic that got 5.
+    #[test]
+    fn a_groups_rate_has_no_markers() {
+        let mut reader = coordinator(5, &[0]);
+        reader.lags[0].committed_rate = 10.0;
+        let leader =
+            ActivitySample { topics: vec![TopicActivity { marker_fraction: 0.5, ..Default::default() }], ..other(5) };
+
+        let mut activity = activity([vec![reader], vec![leader]]);
+        activity.discount_markers();
+        assert_eq!(activity.readings()[0].lag.map(|lag| lag.rate), Some(5.0));
     }
 
     #[test]

@@ -21,6 +21,7 @@ const PAGES = {
     transactions: "Transactions",
     schemas: "Schemas",
     access: "Access",
+    audit: "Audit log",
   },
 };
 const DOUBT = /cannot be refreshed|is unknown|are missing/;
@@ -68,7 +69,8 @@ await check(async () => {
   };
   const expectDoubt = async (opened) => {
     for (const { user, server, address } of opened) {
-      await user.sees(server === "broker" ? "cannot be refreshed" : DOUBT);
+      // The audit log shows the past, and is not refreshed.
+      if (address !== "audit") await user.sees(server === "broker" ? "cannot be refreshed" : DOUBT);
       // What these have from the broker is still true.
       if (["cluster", "flow"].includes(address) && server !== "broker") continue;
 

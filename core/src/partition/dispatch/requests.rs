@@ -225,6 +225,7 @@ impl Partitions {
 
         if let Some(offset) = appended.offset {
             self.requests.verifications.note_marker(id, end);
+            self.traffic.entry(id).or_default().markers_in += 1;
             hooks.handle_marker(id, offset, end, out);
         }
 

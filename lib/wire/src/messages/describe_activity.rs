@@ -160,6 +160,9 @@ pub struct TopicActivity {
     /// How many partitions `offsets` counts.
     #[field(tag = 0, default = -1, ignorable)]
     pub led_partitions: i32,
+    /// The fraction of transaction markers among the offsets that were last written here.
+    #[field(tag = 1, ignorable)]
+    pub marker_fraction: f64,
 }
 
 /// The size of a group.
