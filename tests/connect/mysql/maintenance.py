@@ -15,7 +15,7 @@ def run_client(it: Capture, program: str, *arguments: str, script: bytes = b"") 
 
 def a_restore_from_a_dump_stops_and_reveals_nothing(it: Capture) -> None:
     it.fill("items", [1, 2])
-    it.start({"column.exclude.list": f"{it.name}.items.n"})
+    it.start({"column.exclude.list": f"{it.name}.items.n", "column.publish.list": f"{it.name}.parts.n"})
     it.catch_up()
     it.sql("ALTER TABLE items RENAME COLUMN n TO plain",
            "CREATE TABLE parts (id int PRIMARY KEY, n int CHECK (n < 9)) PARTITION BY HASH (id) PARTITIONS 2",

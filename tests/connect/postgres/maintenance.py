@@ -64,7 +64,7 @@ def a_restore_of_the_whole_database_is_repaired(it: Capture) -> None:
 
 def a_copy_keeps_the_exclusions_of_its_original(it: Capture) -> None:
     it.sql(f"{USERS}; CREATE TABLE log (id int PRIMARY KEY); INSERT INTO log VALUES (1)")
-    it.start(KEYS | {"include.unknown.datatypes": True})
+    it.start(KEYS | {"include.unknown.datatypes": True, "column.publish.list": "public.boards.pin"})
     it.expect("log", [("r", 1)])
     it.stop()
 
@@ -136,22 +136,14 @@ def a_migration_or_a_reset_publishes_no_namesake(it: Capture) -> None:
     expect_hidden(it, "public.users")
 
 
-def a_namesake_is_published_until_it_has_an_excluded_value(it: Capture) -> None:
-    """An unrelated table stopped the task for its column's name alone."""
+def an_archive_of_deleted_rows_stops_the_task(it: Capture) -> None:
+    """Its values are no longer in the excluded column, so only their name gives them away."""
     it.sql(USERS)
     it.start(KEYS)
     it.expect("users", [("r", 1)])
-
-    it.sql("CREATE TABLE maps (id int PRIMARY KEY, pin text); INSERT INTO maps VALUES (1, 'north'), (2, NULL)")
-    it.sql("CREATE TABLE doors (id int PRIMARY KEY, pin text);"
-           "INSERT INTO doors SELECT id, 'door ' || id FROM generate_series(1, 100) id")
-    wait_for_messages(it.bootstrap, "db.public.doors", 100)
-    wait_for_offset(it, "public.doors.pin")
-    assert [row["pin"] for row in rows_in_topic(it, "maps")] == ["north", None]
-
-    it.sql("INSERT INTO maps SELECT 3, upper(pin) FROM users")
-    it.expect_failure("public.maps.pin may be a copy of the excluded public.users.pin")
-    assert len(consume(it.bootstrap, "db.public.maps")) == 2
+    it.sql("CREATE TABLE attic AS SELECT pin FROM users; DELETE FROM users")
+    it.expect_failure("public.attic.pin may be a copy of the excluded public.users.pin")
+    assert not consume(it.bootstrap, "db.public.attic")
 
 
 def an_excluded_column_in_a_new_key_stops_the_task(it: Capture) -> None:
@@ -283,5 +275,5 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_prepared_slot_allows_excluding_a_future_column,
           the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_stops_the_task,
           a_migration_or_a_reset_publishes_no_namesake, a_reset_does_not_publish_the_column_of_a_copy,
-          a_namesake_is_published_until_it_has_an_excluded_value, an_excluded_column_in_a_new_key_stops_the_task,
+          an_archive_of_deleted_rows_stops_the_task, an_excluded_column_in_a_new_key_stops_the_task,
           a_filter_that_backtracks_too_much_publishes_nothing]

@@ -25,5 +25,5 @@ pub use self::common::Common;
 pub use self::envelope::{Envelopes, now_ns};
 pub use self::filter::{Filter, is_plain, patterns};
 pub use self::heartbeats::Heartbeats;
-pub use self::namesakes::{ExcludedNames, Namesakes, TableColumns, ValueSearch};
+pub use self::namesakes::{ExcludedNames, Namesakes, TableColumns};
 pub use self::streamed_rows::StreamedRows;

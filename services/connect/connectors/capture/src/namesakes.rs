@@ -2,9 +2,9 @@
 //! the place of an excluded one, in a table that is otherwise alike, counts as one too.
 //!
 //! No log says where a table's rows come from, so it may be in a copy that the connector has not recognized. Unrelated
-//! tables share names too.
+//! tables share names too, so the operator decides. Comparing their values would not do: an archive or a history has just
+//! those that the original has lost.
 //!
-//! * A namesake in a table that is unlike the original is published on [probation], which ends in its acceptance.
 //! * A key has all its columns, so an excluded column of a new key counts as a namesake too.
 //! * The namesakes that exist at the first start are *accepted*, and so are those in later tables of their kind. After a
 //!   reset of the offsets none is, since the task may have stopped at one.
@@ -12,20 +12,15 @@
 //! * Each of both has an offset.
 
 mod excluded;
-mod probation;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use highwater_connect_api::{
-    Error, Object, Record, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
+    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
 };
 
 pub use self::excluded::ExcludedNames;
-use self::excluded::have_related_names;
-use self::probation::Probation;
-pub use self::probation::ValueSearch;
 use crate::{Common, is_plain};
 
 /// The fields of a source partition: that with the connector's prefix, and that with the column.
@@ -62,16 +57,6 @@ pub struct TableColumns<'a> {
     pub generated: Vec<&'a str>,
 }
 
-/// A column that may be the copy of an excluded one.
-struct Namesake<'a> {
-    name: &'a str,
-    /// With its table.
-    column: String,
-    origin: String,
-    /// Whether only the name suggests a copy.
-    is_unrelated: bool,
-}
-
 /// Columns are qualified by their tables.
 #[derive(Default)]
 struct Known {
@@ -79,7 +64,6 @@ struct Known {
     /// With whether it has had its warning.
     accepted: BTreeMap<String, bool>,
     withheld: BTreeSet<String>,
-    probations: BTreeMap<String, Probation>,
     /// The offsets that are not yet in a batch.
     unstored: Vec<SourceOffset>,
 }
@@ -139,7 +123,7 @@ impl Namesakes {
         }
 
         for table in tables.filter(|_| !was_reset) {
-            let namesakes = self.find(&table, excluded).into_iter().map(|namesake| namesake.column);
+            let namesakes = self.find(&table, excluded).into_iter().map(|(column, _)| column);
             let keys = table.key.iter().map(|name| format!("{}.{name}", table.table));
             let excluded_keys = keys.filter(|column| !common.columns.allows(column)).map(|column| in_key(&column));
 
@@ -156,67 +140,28 @@ impl Namesakes {
         known.is_surveyed = true;
     }
 
-    /// Checks the columns that a table is about to publish in a topic.
+    /// Checks the columns that a table is about to publish.
     ///
     /// # Errors
-    /// One of them is a new namesake whose values cannot clear it.
-    pub fn check(
-        &self,
-        common: &Common,
-        topic: &Arc<str>,
-        table: &TableColumns<'_>,
-        excluded: &ExcludedNames,
-    ) -> Result<()> {
+    /// One of them is a new namesake.
+    pub fn check(&self, common: &Common, table: &TableColumns<'_>, excluded: &ExcludedNames) -> Result<()> {
         for name in &table.published {
             self.set_withheld(format!("{}.{name}", table.table), false);
         }
         self.check_key(common, table)?;
 
-        for Namesake { name, column, origin, is_unrelated } in self.find(table, excluded) {
+        for (column, origin) in self.find(table, excluded) {
             let has_warned = self.known.borrow().accepted.get(&column).copied();
             if has_warned == Some(true) || is_published(common, &column) {
                 continue;
             }
+
             if has_warned.is_some() || !self.known.borrow().is_surveyed {
                 self.accept_with_warning(column, &origin);
-                continue;
+            } else if is_sibling(&column, &origin) || !self.has_accepted_sibling(&column) {
+                return Err(Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
+                    .with_remedy("If it is, add it to column.exclude.list. Otherwise add it to column.publish.list."));
             }
-            if !is_sibling(&column, &origin) && self.has_accepted_sibling(&column) {
-                continue;
-            }
-
-            // The text of an encoded value is not the database's.
-            if !is_unrelated || common.config.string("binary.handling.mode") != "bytes" {
-                return Err(suspicion(&column, &origin));
-            }
-            let probation = Probation {
-                topic: Arc::clone(topic),
-                field: common.field_name(name),
-                holders: excluded.holders(&column, &origin),
-                is_former_name: excluded.is_former_name(name, &origin),
-                origin,
-                compared_values: 0,
-            };
-            self.known.borrow_mut().probations.entry(column).or_insert(probation);
-        }
-        Ok(())
-    }
-
-    /// Compares the values of the namesakes on probation, before these records are published.
-    ///
-    /// # Errors
-    /// One may be an excluded value, or the database is unavailable.
-    pub async fn check_values(&mut self, records: &[Record], database: &mut impl ValueSearch) -> Result<()> {
-        for (column, probation) in &mut self.known.get_mut().probations {
-            if probation.suspects(records, database).await? {
-                return Err(suspicion(column, &probation.origin));
-            }
-        }
-
-        let cleared: Vec<_> =
-            self.known.get_mut().probations.extract_if(.., |_, probation| probation.is_over()).collect();
-        for (column, _) in cleared {
-            self.accept(column, true);
         }
         Ok(())
     }
@@ -260,8 +205,8 @@ impl Namesakes {
         Ok(())
     }
 
-    /// The namesakes among a table's published columns.
-    fn find<'a>(&self, table: &TableColumns<'a>, excluded: &ExcludedNames) -> Vec<Namesake<'a>> {
+    /// The qualified namesakes among a table's published columns, each with its origin.
+    fn find(&self, table: &TableColumns<'_>, excluded: &ExcludedNames) -> Vec<(String, String)> {
         let substitutes =
             excluded.substitutes(&table.table, &table.all.iter().map(|name| name.to_lowercase()).collect());
         // A generated column reveals only what its own table has.
@@ -272,15 +217,7 @@ impl Namesakes {
             let replaced = substitutes.get(&name.to_lowercase());
             let Some(origin) = excluded.origin_of(name).or(self.listed.origin_of(name)).or(replaced) else { continue };
 
-            let original = origin.rsplit_once('.').map_or("", |(table, _)| table);
-            let is_unrelated =
-                replaced.is_none() && !excluded.has_table(&table.table) && !have_related_names(original, &table.table);
-            namesakes.push(Namesake {
-                name,
-                column: format!("{}.{name}", table.table),
-                origin: origin.clone(),
-                is_unrelated,
-            });
+            namesakes.push((format!("{}.{name}", table.table), origin.clone()));
         }
         namesakes
     }
@@ -309,11 +246,6 @@ impl Namesakes {
     fn partition(&self, [prefix_field, field]: Fields, column: &str) -> SourcePartition {
         SourcePartition::new([(prefix_field, self.prefix.as_str()), (field, column)])
     }
-}
-
-fn suspicion(column: &str, origin: &str) -> Error {
-    Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
-        .with_remedy("If it is, add it to column.exclude.list. Otherwise add it to column.publish.list.")
 }
 
 /// The name under which an excluded column is accepted in a key.

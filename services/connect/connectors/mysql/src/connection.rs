@@ -5,7 +5,6 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use highwater_connect_api::{Access, Error, Result};
-use highwater_connect_capture::ValueSearch;
 use highwater_connect_net::postgres::LOGIN_TIMEOUT;
 use highwater_connect_sql::mysql_login::connect;
 use mysql_async::prelude::Queryable;
@@ -79,24 +78,6 @@ impl Connection {
     /// Whether the last query has failed with one of these codes.
     pub fn has_failed_with(&self, codes: &[u16]) -> bool {
         self.error_code.is_some_and(|code| codes.contains(&code))
-    }
-}
-
-impl ValueSearch for Connection {
-    fn identifier(name: &str) -> String {
-        quote(name)
-    }
-
-    fn literal(text: &str) -> String {
-        literal(text)
-    }
-
-    fn as_text(expression: &str) -> String {
-        format!("CAST({expression} AS CHAR)")
-    }
-
-    async fn fetch(&mut self, query: &str) -> Result<String> {
-        Ok(self.query_one(query).await?.text(0))
     }
 }
 

@@ -137,7 +137,7 @@ impl Table {
         };
         columns.published = names(&self.value_columns);
         columns.key = names(&self.key_columns);
-        shared.namesakes.check(&shared.settings.common, &self.collection.topic, &columns, &shared.excluded_names)
+        shared.namesakes.check(&shared.settings.common, &columns, &shared.excluded_names)
     }
 
     fn check_field_names(&self, common: &Common) -> Result<()> {

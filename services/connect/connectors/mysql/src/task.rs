@@ -101,7 +101,6 @@ impl Capture {
         self.maybe_check_definitions().await?;
         self.shared.maybe_report_coverage();
         self.shared.incremental.check_topics(&batch.records)?;
-        self.shared.namesakes.check_values(&batch.records, &mut self.shared.connection).await?;
 
         if self.offset.snapshot.is_none() {
             self.shared.streamed.retain(|_| false);

@@ -9,12 +9,10 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use highwater_connect_api::{Context, Error, ErrorKind, Result};
-use highwater_connect_capture::ValueSearch;
 use highwater_connect_net::Stream;
 use highwater_connect_net::postgres::{LOGIN_TIMEOUT, Server, explain_state};
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
-use postgres_protocol::escape::{escape_identifier, escape_literal};
 use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::timeout;
@@ -348,24 +346,6 @@ impl<'a> Backlog<'a> {
             let length = u32::from_be_bytes(*rest.first_chunk()?) as usize;
             rest.split_off(..length)?.get(4..)
         })
-    }
-}
-
-impl ValueSearch for Connection {
-    fn identifier(name: &str) -> String {
-        escape_identifier(name)
-    }
-
-    fn literal(text: &str) -> String {
-        escape_literal(text)
-    }
-
-    fn as_text(expression: &str) -> String {
-        format!("{expression}::text")
-    }
-
-    async fn fetch(&mut self, query: &str) -> Result<String> {
-        Ok(self.query_one(query).await?.text(0).to_owned())
     }
 }
 

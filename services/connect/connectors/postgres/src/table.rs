@@ -175,7 +175,7 @@ impl Table {
         };
 
         let common = &shared.settings.common;
-        shared.namesakes.check(common, &self.collection.topic, &columns, &shared.history.excluded_names)?;
+        shared.namesakes.check(common, &columns, &shared.history.excluded_names)?;
         common.check_field_names(self.name(), columns.published.into_iter())
     }
 

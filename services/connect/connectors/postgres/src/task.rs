@@ -259,7 +259,6 @@ impl Capture {
         let was_caught_up = self.is_caught_up;
         let has_more = self.read(&mut batch).await?;
         self.shared.incremental.check_topics(&batch.records)?;
-        self.shared.namesakes.check_values(&batch.records, &mut self.shared.connection).await?;
 
         let is_stuck = self.offset.snapshot.as_ref().is_some_and(|progress| progress.open_slices() >= SLICES_MAX);
         if is_stuck && self.is_caught_up && !was_caught_up {

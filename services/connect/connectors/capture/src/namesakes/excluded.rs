@@ -17,8 +17,8 @@ pub struct ExcludedNames {
 #[derive(Default)]
 struct Original {
     published: BTreeSet<String>,
-    /// For each, its name as it is written, and its origin.
-    excluded: BTreeMap<String, (String, String)>,
+    /// The origin of each.
+    excluded: BTreeMap<String, String>,
 }
 
 impl ExcludedNames {
@@ -32,7 +32,7 @@ impl ExcludedNames {
         let mut original = Original::default();
         for (name, origin) in columns {
             if let Some(origin) = origin {
-                original.excluded.insert(name.to_lowercase(), (name.to_owned(), origin));
+                original.excluded.insert(name.to_lowercase(), origin);
             } else {
                 original.published.insert(name.to_lowercase());
             }
@@ -55,38 +55,12 @@ impl ExcludedNames {
         self.originals.contains_key(table)
     }
 
-    /// Whether an origin's column has been renamed, and no excluded column has this name any more.
-    pub(super) fn is_former_name(&self, name: &str, origin: &str) -> bool {
-        let mut present = self.originals.values().flat_map(|original| &original.excluded);
-        present.clone().any(|(_, (_, other))| other == origin)
-            && present.all(|(other, _)| *other != name.to_lowercase())
-    }
-
-    /// The tables and columns that hold the values of an origin, or of any other that has its name or that of `column`.
-    pub(super) fn holders(&self, column: &str, origin: &str) -> BTreeSet<(String, String)> {
-        let unqualified = |name: &str| name.rsplit('.').next().unwrap_or(name).to_lowercase();
-        let names = [unqualified(column), unqualified(origin)];
-
-        let mut holders = BTreeSet::new();
-        for (table, original) in &self.originals {
-            for (lower, (name, origin)) in &original.excluded {
-                if names.contains(lower) || names.contains(&unqualified(origin)) {
-                    holders.insert((table.clone(), name.clone()));
-                }
-            }
-        }
-
-        // That table need not be captured.
-        holders.extend(origin.rsplit_once('.').map(|(table, name)| (table.to_owned(), name.to_owned())));
-        holders
-    }
-
     /// The columns that a table has in place of an excluded one of a similar table, with the origin of that.
     pub(super) fn substitutes(&self, table: &str, columns: &BTreeSet<String>) -> BTreeMap<String, String> {
         let mut substitutes = BTreeMap::new();
         for (name, original) in &self.originals {
             let missing = original.excluded.iter().find(|(column, _)| !columns.contains(*column));
-            if let Some((_, (_, origin))) = missing
+            if let Some((_, origin)) = missing
                 && original.resembles(columns, have_related_names(name, table))
             {
                 substitutes.extend(columns.difference(&original.published).map(|new| (new.clone(), origin.clone())));
@@ -109,7 +83,7 @@ impl Original {
 }
 
 /// Whether one table's name, without its namespace, contains the other's.
-pub(super) fn have_related_names(one: &str, other: &str) -> bool {
+fn have_related_names(one: &str, other: &str) -> bool {
     let [one, other] = [one, other].map(without_namespace);
     one.contains(other) || other.contains(one)
 }
