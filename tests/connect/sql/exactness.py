@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 from databases import BinlogMariaDb
 from harness import wait_for
-from servers import Standby
+from servers import SMALL_COMMITS, Standby
 from setting import SOURCE, Setting
 
 
@@ -202,10 +202,46 @@ def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
     it.read_until("noisy", "last")
     assert sorted(row["note"] for row in it.read("noisy")) == sorted([*notes, "last"])
 
-    # A limit makes the next query resume among such rows.
-    it.source("limited", keys | {"topic.prefix": "limited", "query.suffix": "LIMIT 5"})
-    wait_for("a stop", lambda: "changes at each execution" in str(it.worker.call("GET", "/connectors/limited/status")))
-    assert len({row["note"] for row in it.read("limited")}) == len(it.read("limited"))
+    # A limit had cut these rows off from their equals.
+    limited = {"query": "SELECT LEFT(note, 1) AS note, at FROM noisy", "query.suffix": "LIMIT 7"}
+    it.source("limited", keys | limited | {"topic.prefix": "limited"})
+    it.read_until("limited", "l")
+    assert sorted(row["note"] for row in it.read("limited")) == sorted(note[0] for note in [*notes, "last"])
+
+
+def a_timestamp_that_has_changed_since_its_offset_stops_the_task(it: Setting) -> None:
+    """A joined column gave all its rows another order, so that some were skipped and others repeated."""
+    rows = 60_000
+    numbers = it.either(f"generate_series(1, {rows}) seq", f"seq_1_to_{rows}")
+    it.create_events("facts")
+    it.sql(f"INSERT INTO facts (note) SELECT seq FROM {numbers}")
+    it.sql("CREATE TABLE labels AS SELECT 'old' AS label")
+    it.source("facts", SMALL_COMMITS | {"mode": "timestamp", "timestamp.column.name": "at", "topic.prefix": "facts",
+                                        "query": "SELECT note, at, label FROM facts, labels"})
+
+    def offsets():
+        return it.worker.call("GET", "/connectors/facts/offsets")["offsets"]
+
+    def stop():
+        it.worker.call("PUT", "/connectors/facts/stop")
+        it.worker.wait_for_tasks("facts", count=0)
+
+    def status():
+        return str(it.worker.call("GET", "/connectors/facts/status"))
+
+    wait_for("an offset", offsets, interval=0.01)
+    stop()
+    assert "rows_checksum" in offsets()[0]["offset"], offsets()
+
+    it.sql("UPDATE labels SET label = 'new'")
+    it.worker.call("PUT", "/connectors/facts/resume")
+    wait_for("a stop", lambda: "read in part, have changed" in status())
+
+    stop()
+    it.sql("UPDATE labels SET label = 'old'")
+    it.worker.call("PUT", "/connectors/facts/resume")
+    wait_for("the last row", lambda: "row_digest" not in offsets()[0]["offset"])
+    assert sorted(int(row["note"]) for row in it.read("facts")) == list(range(1, rows + 1))
 
 
 def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
@@ -244,4 +280,5 @@ def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
 CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
           a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted,
           a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
-          a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late]
+          a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late,
+          a_timestamp_that_has_changed_since_its_offset_stops_the_task]

@@ -3,12 +3,12 @@
 mod cursor;
 mod decode;
 mod horizon;
+mod keyless;
 mod reader;
 mod recent;
 mod settings;
 mod tables;
 mod uncommitted;
-mod volatility;
 mod zone;
 
 use std::time::Duration;

@@ -81,6 +81,12 @@ impl Position {
         Ok(Self { place: Place { timestamp: micros, counter: integer("incrementing")?, digest }, rows_read })
     }
 
+    /// The position before all rows of this one's timestamp.
+    pub fn before_timestamp(&self) -> Self {
+        let timestamp = self.place.timestamp.map(|micros| micros - 1);
+        Self { place: Place { timestamp, ..Place::default() }, rows_read: None }
+    }
+
     /// Whether all rows of a place are read.
     pub fn covers(&self, place: &Place) -> bool {
         match &self.place {
@@ -137,15 +143,10 @@ impl Order {
         self.digest.is_some() && !self.is_keyed
     }
 
-    /// For a place with such a digest, a query of its timestamp's rows: their lowest digest, and 1 if one has that place.
-    pub fn query_digests(&self, relation: &str, place: &Place) -> Option<String> {
-        let (timestamp, zone) = self.timestamp.as_ref()?;
-        let (width, digest) = self.digest.as_ref().filter(|_| !self.is_keyed)?;
-        let (_, value) = place.digest.as_ref().filter(|(stored_width, _)| stored_width == width)?;
-
-        let time = sql::print_timestamp(wall_clock_us(place.timestamp?, zone));
-        let is_at_place = format!("CASE WHEN {digest} = {} THEN 1 ELSE 0 END", self.dialect.text(value));
-        Some(format!("SELECT MIN({digest}), MAX({is_at_place}) FROM {relation} WHERE {timestamp} = '{time}'"))
+    /// Whether a place's digest is of other columns than this order's.
+    pub fn has_other_digest(&self, place: &Place) -> bool {
+        let width = |digest: &Option<(usize, String)>| digest.as_ref().map(|(width, _)| *width);
+        place.digest.is_some() && width(&place.digest) != width(&self.digest)
     }
 
     /// The expression of the timestamp, if it is a reading of a wall clock.

@@ -20,11 +20,11 @@ use tokio::sync::mpsc::Sender;
 use super::cursor::{Order, Place, Position};
 use super::decode::Decoder;
 use super::horizon::{self, Bound, Horizon};
+use super::keyless::{self, Checksum};
 use super::recent::{Past, RecentRows};
 use super::settings::Settings;
 use super::tables;
 use super::uncommitted::{self, WrittenPlaces};
-use super::volatility;
 use super::zone::LocalColumn;
 use crate::database::{Connection, Purpose, Row, Rows};
 use crate::dialect::TableName;
@@ -67,8 +67,10 @@ struct Input {
     decoder: Option<Arc<Decoder>>,
     /// Since when polls have ended before an uncommitted row, without reading any other.
     blocked_since: Option<Instant>,
-    /// The last place at which reading is known to resume rightly.
-    checked_place: Place,
+    /// For a position among rows that have no key.
+    checksum: Option<Checksum>,
+    /// Whether the position is still the stored one, and unchecked.
+    is_resuming: bool,
 }
 
 /// What one poll reads from an input.
@@ -222,13 +224,15 @@ impl Input {
             recent: None,
             decoder: None,
             blocked_since: None,
-            checked_place: Place::default(),
+            checksum: offset.and_then(Checksum::parse),
+            is_resuming: true,
         })
     }
 
     fn of_query(query: &str, settings: &Settings, offsets: &SourceOffsets, initial: &Position) -> Result<Self> {
         let partition = SourcePartition::new([("query", "query")]);
-        let position = start(offsets.get(&partition), initial)?;
+        let offset = offsets.get(&partition);
+        let position = start(offset, initial)?;
         // The line break ends a comment.
         let relation = format!("({query}\n) t");
         let topic = settings.topic_prefix.as_str().into();
@@ -241,7 +245,8 @@ impl Input {
             recent: None,
             decoder: None,
             blocked_since: None,
-            checked_place: Place::default(),
+            checksum: offset.and_then(Checksum::parse),
+            is_resuming: true,
         })
     }
 
@@ -255,10 +260,7 @@ impl Input {
         };
         let names = self.table.as_ref().map(|table| tables::qualified_names(table, settings)).unwrap_or_default();
         let order = Order::new(settings, &names, &columns)?;
-        if self.checked_place != self.position.place {
-            volatility::check(connection, &order, &self.relation, &self.position.place).await?;
-            self.checked_place.clone_from(&self.position.place);
-        }
+        self.prepare_resumption(&order, connection, settings).await?;
 
         if let Some(recent) = &mut self.recent
             && self.decoder.as_ref().is_some_and(|decoder| decoder.columns != columns)
@@ -281,6 +283,32 @@ impl Input {
             })?;
         }
         Ok(Scan { decoder, order, bound })
+    }
+
+    /// Makes sure that reading skips no row of a timestamp that an earlier task has read in part.
+    async fn prepare_resumption(
+        &mut self,
+        order: &Order,
+        connection: &mut Connection,
+        settings: &Settings,
+    ) -> Result<()> {
+        if !std::mem::take(&mut self.is_resuming) || self.position.place.digest.is_none() {
+            return Ok(());
+        }
+
+        if order.has_other_digest(&self.position.place) {
+            self.position = self.position.before_timestamp();
+            self.checksum = None;
+            if let Some(recent) = &mut self.recent {
+                recent.rewind(&self.position);
+            }
+        } else if order.digests_whole_rows() {
+            // A table's row changes only with its timestamp, and then leaves the others in their order.
+            let stored = self.checksum.filter(|_| settings.reads_derived_rows);
+            let past = Past { relation: &self.relation, order, position: &self.position };
+            self.checksum = Some(Checksum::verify(stored, past, connection).await?);
+        }
+        Ok(())
     }
 
     /// Sends the rows that have appeared behind the position.
@@ -332,25 +360,36 @@ impl Input {
             bound.timestamp = column.safe_bound(bound.timestamp, connection, warnings).await?;
         }
 
-        let query = |columns, bound| {
-            format!("{} {}", order.query(&self.relation, columns, &self.position, bound), settings.suffix)
-        };
-        let mut blocked_timestamp = None;
-        if let Some(dirty) = dirty_connection.take_if(|_| order.digests_whole_rows()) {
-            blocked_timestamp = uncommitted::first_timestamp(connection, dirty, &query(&[], bound), order).await?;
-            bound.timestamp = blocked_timestamp.unwrap_or(bound.timestamp);
+        let mut suffix = settings.suffix.as_str();
+        let mut is_blocked = false;
+        if order.digests_whole_rows() {
+            let places = |bound| order.query(&self.relation, &[], &self.position, bound);
+
+            // A limit only chooses the last timestamp.
+            if !suffix.is_empty() {
+                let limited = format!("{} {}", places(bound), std::mem::take(&mut suffix));
+                let last = keyless::last_timestamp(connection, &limited, order).await?;
+                bound.timestamp = last.map_or(bound.timestamp, |last| last + 1);
+            }
+            if let Some(dirty) = dirty_connection.take()
+                && let Some(first) = uncommitted::first_timestamp(connection, dirty, &places(bound), order).await?
+            {
+                bound.timestamp = first;
+                is_blocked = true;
+            }
         }
 
-        let rows = connection.stream(&query(&decoder.columns, bound)).await?;
+        let query = |columns| format!("{} {suffix}", order.query(&self.relation, columns, &self.position, bound));
+        let rows = connection.stream(&query(&decoder.columns)).await?;
         let mut written = match dirty_connection {
-            Some(connection) => Some(WrittenPlaces::read(connection, &query(&[], bound), order).await?),
+            Some(connection) => Some(WrittenPlaces::read(connection, &query(&[]), order).await?),
             None => None,
         };
 
         let start = self.position.clone();
         self.send_rows(rows, written.as_mut(), scan, settings, batches).await?;
 
-        let is_blocked = blocked_timestamp.is_some() || written.is_some_and(|written| !written.is_done());
+        is_blocked |= written.is_some_and(|written| !written.is_done());
         let earlier_since = self.blocked_since.filter(|_| self.position == start);
         self.blocked_since = is_blocked.then(|| earlier_since.unwrap_or_else(Instant::now));
         Ok(())
@@ -386,6 +425,12 @@ impl Input {
             let batch_rows = batch.records.len() + batch.unreadable.len();
             let is_full = batch_rows >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX;
             let ends_timestamp = order.digests_whole_rows() && place.timestamp != last_place.timestamp;
+            if ends_timestamp {
+                self.checksum = Some(Checksum::default());
+            } else if let Some(checksum) = self.checksum.as_mut().filter(|_| is_boundary) {
+                checksum.add(&last_place, rows_at_place);
+            }
+
             let may_end = if order.digests_whole_rows() { ends_timestamp } else { is_boundary };
             if is_full || (may_end && batch_rows >= settings.batch_rows) {
                 let place = if ends_timestamp { last_place.whole_timestamp() } else { last_place.clone() };
@@ -409,7 +454,7 @@ impl Input {
 
         if !batch.records.is_empty() || !batch.unreadable.is_empty() {
             let is_complete = written.is_none_or(|written| written.is_done());
-            let place = if is_complete { final_place(last_place, settings) } else { last_place };
+            let place = if is_complete { final_place(last_place, order, settings) } else { last_place };
             self.position = Position { place, rows_read: None };
             send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
         }
@@ -444,6 +489,9 @@ impl Input {
 
     fn offset(&self) -> SourceOffset {
         let mut offset = self.position.to_offset();
+        if let Some(checksum) = self.checksum.filter(|_| self.position.place.digest.is_some()) {
+            checksum.store(&mut offset);
+        }
         if let Some(recent) = &self.recent {
             recent.store(&self.position, &mut offset);
         }
@@ -479,8 +527,8 @@ fn start(offset: Option<&Object>, initial: &Position) -> Result<Position> {
 }
 
 /// After the last row of a query its timestamp is complete, unless a suffix has limited the rows.
-fn final_place(last: Place, settings: &Settings) -> Place {
-    if settings.uses_counter || !settings.suffix.is_empty() {
+fn final_place(last: Place, order: &Order, settings: &Settings) -> Place {
+    if settings.uses_counter || !settings.suffix.is_empty() && !order.digests_whole_rows() {
         return last;
     }
     last.whole_timestamp()

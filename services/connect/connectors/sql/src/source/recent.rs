@@ -153,6 +153,13 @@ impl RecentRows {
         self.places.get(first + row.rank) == Some(&row.place)
     }
 
+    /// Starts again with the rows that follow `position`.
+    pub fn rewind(&mut self, position: &Position) {
+        self.floor = position.clone();
+        self.places.clear();
+        self.stored = None;
+    }
+
     /// Keeps only the numbers of rows, since other columns give other digests.
     pub fn forget_places(&mut self, position: &Position) {
         if self.stored.is_none() {

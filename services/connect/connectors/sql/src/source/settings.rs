@@ -130,6 +130,8 @@ pub struct Settings {
     pub filter: Filter,
     pub query: Option<String>,
     pub suffix: String,
+    /// Whether rows may come from a query or a view.
+    pub reads_derived_rows: bool,
     pub topic_prefix: String,
     pub interval: Duration,
     pub batch_rows: usize,
@@ -208,6 +210,7 @@ impl Settings {
             suffix: text(config, "query.suffix").unwrap_or_default().to_owned(),
             topic_prefix: config.string("topic.prefix").to_owned(),
             interval: Duration::from_millis(config.integer("poll.interval.ms")),
+            reads_derived_rows: config.is_set("query") || config.is_set("table.types"),
             batch_rows: config.integer("batch.max.rows"),
             awaits_transactions: config.string("open.transactions") == "wait",
             delay_us: config.integer::<i64>("timestamp.delay.interval.ms") * 1000,
