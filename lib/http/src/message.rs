@@ -1,7 +1,7 @@
 //! Requests and responses.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use bytes::Bytes;
 use highwater_security::Principal;
@@ -56,7 +56,7 @@ impl Request {
     /// The addresses that the request claims to have come from, in order, and then its peer. Only the last is certain.
     pub fn origins(&self) -> Vec<IpAddr> {
         let lines = self.headers.iter().filter(|(name, _)| *name == FORWARDED_FOR);
-        let claimed = lines.flat_map(|(_, line)| line.split(',')).filter_map(|entry| entry.trim().parse().ok());
+        let claimed = lines.flat_map(|(_, line)| line.split(',')).filter_map(|entry| parse_host(entry.trim()));
         let mut origins: Vec<_> = claimed.chain([self.caller.address]).collect();
 
         // Each proxy appends its peer, so what a caller has made up goes first.
@@ -75,6 +75,12 @@ impl Request {
 pub fn forwarded_for(origins: &[IpAddr]) -> (&'static str, String) {
     let addresses: Vec<_> = origins.iter().map(IpAddr::to_string).collect();
     (FORWARDED_FOR, addresses.join(", "))
+}
+
+/// Some load balancers add the port.
+fn parse_host(entry: &str) -> Option<IpAddr> {
+    let with_port = entry.parse().map(|socket: SocketAddr| socket.ip());
+    with_port.or_else(|_| entry.trim_matches(['[', ']']).parse()).ok()
 }
 
 /// The sender of a request, as the authorizer needs it.

@@ -184,7 +184,11 @@ impl Producing<'_> {
         }
 
         self.submitted += 1;
-        if let Err(reason) = self.encoder.encode(&mut record.key, &mut record.value) {
+        let encoded = match self.encoder.check_rules() {
+            Ok(()) => self.encoder.encode(&mut record.key, &mut record.value).map_err(|reason| reason.to_string()),
+            Err(reason) => Err(reason.to_string()),
+        };
+        if let Err(reason) = encoded {
             self.fail(&format!("record {}: {reason}", self.submitted));
             return None;
         }

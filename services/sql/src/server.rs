@@ -178,9 +178,12 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
 
     info!(log, "shutting down");
     stop.send_replace(true);
-    let stopped = async { tokio::join!(threads.join_all(), server.audit.flush()) };
+    let stopped = async {
+        threads.join_all().await;
+        server.audit.flush().await;
+    };
     tokio::select! {
-        _ = stopped => outcome,
+        () = stopped => outcome,
         () = signals.next() => Err(Failure::failed("a second signal has cut the shutdown short")),
     }
 }

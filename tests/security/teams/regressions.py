@@ -292,6 +292,28 @@ def a_denied_address_is_denied_by_every_service(platform, own, other):
     assert passed(user) == list(attempts) and administers(administrator), passed(user)
 
 
+def no_connector_does_what_its_creators_address_may_not(platform, own, other):
+    """A pattern or a transform reached a topic that its configuration did not name."""
+    user = own.member()
+    platform.administer(f"acl create --deny --principal {user.name} --host 127.0.0.2 --operation All"
+                        f" --prefix --topic {own.name}-ord")
+    path = f"/connectors/{own.name}-roamer"
+    sink = file_sink(f"{own.name}-copy", f"owners/{user.name}/out")
+    by_pattern = {key: value for key, value in sink.items() if key != "topics"} | {"topics.regex": f"{own.name}-o.*"}
+    source = {"connector.class": "FileStreamSource", "file": f"owners/{user.name}/out", "topic": f"{own.name}-free"}
+
+    behind_proxy = copy.copy(user)
+    behind_proxy.headers = lambda *kind: user.headers(*kind) | {"X-Forwarded-For": "127.0.0.2:51234"}
+    user.address = "127.0.0.2"
+    for who in (user, behind_proxy):
+        for config in (by_pattern, source):
+            reply = who.http(platform.connect, f"PUT {path}/config", config)
+            assert reply.status == 403 and "from this address" in reply.text, reply
+
+    ok(user.http(platform.connect, f"PUT {path}/config", sink))
+    ok(user.http(platform.connect, f"DELETE {path}"))
+
+
 def a_revoked_sql_server_is_not_ready(platform, own, other):
     """A load balancer kept sending statements to it."""
     assert platform.probe(platform.sql) == 200
@@ -312,6 +334,7 @@ REGRESSIONS = [
     the_jobs_of_a_deleted_user_are_suspended,
     an_owners_connector_reaches_only_listed_hosts,
     a_denied_address_is_denied_by_every_service,
+    no_connector_does_what_its_creators_address_may_not,
     # It leaves the platform without SQL.
     a_revoked_sql_server_is_not_ready,
 ]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::model::CodecError;
-use highwater_formats::registry_client::{Closure, RegistryError, Version, encryption_refusal};
+use highwater_formats::registry_client::{Closure, RegistryError, RulesCheck, Version, encryption_refusal};
 use highwater_formats::transcoder::{FramingEncoder, JsonForm, Transcoder};
 
 use super::source::SourceOptions;
@@ -86,6 +86,8 @@ pub struct RecordEncoder {
     /// Whether a flag has chosen the form of the JSON.
     is_form_explicit: bool,
     has_warned_of_ambiguity: bool,
+    /// The subjects that are written, each with its registry.
+    subjects: Vec<(String, Registry, RulesCheck)>,
 }
 
 /// A key or a value does not fit its schema.
@@ -100,11 +102,12 @@ impl RecordEncoder {
     /// Fetches the schemas. Without a schema flag, the registry is not used.
     pub fn new(options: &EncodeOptions, topic: &str, client: &ClientOptions) -> Result<Self, CliError> {
         let form = if options.standard_json { JsonForm::Standard } else { JsonForm::Plain };
-        let encoder = |part: &str, source: &Source, message: &Option<String>| {
+        let mut subjects = Vec::new();
+        let mut encoder = |part: &str, source: &Source, message: &Option<String>| {
             let registry = client.registry(&options.registry)?;
             let subject = format!("{topic}-{part}");
             let (id, closure) = source.fetch(&subject, &registry)?;
-            if closure.definition.has_encryption_rules || registry.has_encryption_rules(&subject)? {
+            if closure.definition.has_encryption_rules {
                 return Err(CliError::Usage(encryption_refusal(&subject)));
             }
 
@@ -117,16 +120,30 @@ impl RecordEncoder {
                     "warning: readers of {topic} find another schema under the id {id}, unless they use the context of {named}"
                 );
             }
+            subjects.push((subject, registry, RulesCheck::default()));
             framing_encoder(id, &closure, message.as_deref(), form).map(Arc::new)
         };
 
         let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
-        Ok(Self {
+        let encoder = Self {
             key: options.key_schema.as_ref().map(|source| encoder("key", source, &options.key_message)).transpose()?,
             value: value.map(|source| encoder("value", source, &options.value_message)).transpose()?,
             is_form_explicit: options.plain_json || options.standard_json,
             has_warned_of_ambiguity: false,
-        })
+            subjects,
+        };
+        encoder.check_rules()?;
+        Ok(encoder)
+    }
+
+    /// Fails if a subject has encryption rules, also new ones.
+    pub fn check_rules(&self) -> Result<(), CliError> {
+        for (subject, registry, check) in &self.subjects {
+            if check.is_due() && check.conclude(registry.has_encryption_rules(subject))? {
+                return Err(CliError::Usage(encryption_refusal(subject)));
+            }
+        }
+        Ok(())
     }
 
     /// Whether values are read as JSON.

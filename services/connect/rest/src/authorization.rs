@@ -113,17 +113,23 @@ impl Call<'_> {
 
         if let Some(ownership) = ownership {
             self.worker.authorize(ownership, needs).await?;
-
-            // Those checks were for the worker's address.
-            if self.is_owner(ownership) {
-                let verdicts = self.worker.verdicts(self.caller.principal, self.caller.origins, needs).await;
-                let denied = verdicts.map_err(Failure::unchecked)?.iter().position(|is_met| !is_met);
-                if let Some(index) = denied {
-                    return Err(Failure::lacks(format_args!("{} from this address", needs[index])));
-                }
-            }
+            self.authorize_address(config, needs).await?;
         }
         Ok(())
+    }
+
+    /// A connector runs at the worker's address, so it must not do for the caller what an ACL denies at the caller's.
+    async fn authorize_address(&self, config: &Properties, needs: &[Need]) -> Result<(), Failure> {
+        let possible = needed_for(self.worker.plugins(), config);
+        let mut on_any_topic = Vec::new();
+        on_any_topic.extend(possible.contains(&Permission::ReadAllTopics).then_some(AclOperation::Read));
+        on_any_topic.extend(possible.contains(&Permission::WriteAllTopics).then_some(AclOperation::Write));
+
+        let denied = self.worker.denied_by_address(self.caller.principal, self.caller.origins, needs, &on_any_topic);
+        match denied.await.map_err(Failure::unchecked)? {
+            Some(need) => Err(Failure::lacks(format_args!("{need} from this address, which the connector could use"))),
+            None => Ok(()),
+        }
     }
 
     /// The ownership of a connector that the caller creates.

@@ -25,6 +25,8 @@ pub(crate) struct Attempts(watch::Sender<Unsent>);
 struct Unsent {
     begun: Vec<AuditAttempt>,
     ended: Vec<i64>,
+    /// Whether the journal takes no more outcomes, so that an attempt's own record must stay.
+    is_closed: bool,
 }
 
 impl Attempts {
@@ -45,12 +47,17 @@ impl Attempts {
 
     /// Withdraws a change whose outcome is in the journal.
     pub fn end(&self, id: i64) {
-        self.0.send_modify(|unsent| unsent.ended.push(id));
+        self.0.send_modify(|unsent| unsent.ended.extend((!unsent.is_closed).then_some(id)));
     }
 
     /// Waits until there is something to send.
     pub async fn ready(&self) {
         _ = self.0.subscribe().wait_for(|unsent| !unsent.is_empty()).await;
+    }
+
+    /// Withdraws no further attempt.
+    pub fn close(&self) {
+        self.0.send_modify(|unsent| unsent.is_closed = true);
     }
 
     /// Waits a short time for all to be sent.

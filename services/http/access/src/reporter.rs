@@ -93,6 +93,10 @@ impl Reporter {
 
     /// Submits what is left, or warns that it could not. A service calls this last when it stops.
     pub async fn flush(&self) {
+        // The outcome of a change that ends later may miss the flush.
+        if let Some(attempts) = &self.attempts {
+            attempts.close();
+        }
         if self.journal.flush().await
             && let Some(attempts) = &self.attempts
         {

@@ -127,6 +127,38 @@ impl Checker {
 
     /// The names and prefixes of connectors on which an ACL allows a user anything.
     pub async fn granted_connectors(&self, user: &Principal) -> Result<BTreeSet<String>> {
+        let names = self.names_in_acls(user, Permission::Allow.code()).await?;
+        Ok(names.iter().filter_map(|name| name.strip_prefix(reserved::CONNECTOR)).map(str::to_owned).collect())
+    }
+
+    /// The first need that a user meets at the worker's address, and not at its `origins`. The needs are these, and the
+    /// operations `on_any_topic`, which a connector chooses only while it runs.
+    pub async fn denied_by_address(
+        &self,
+        user: &Principal,
+        origins: &[IpAddr],
+        needs: &[Need],
+        on_any_topic: &[Operation],
+    ) -> Result<Option<Need>> {
+        let mut needs = needs.to_vec();
+        if !on_any_topic.is_empty() {
+            // What an Allow and a Deny both cover has the name of one of them as its prefix.
+            for name in self.names_in_acls(user, ANY).await? {
+                needs.extend(on_any_topic.iter().map(|operation| Need::topic(*operation, &name)));
+            }
+        }
+
+        let at_origins = self.verdicts(user, origins, &needs).await?;
+        if !at_origins.contains(&false) {
+            return Ok(None);
+        }
+        let at_worker = self.verdicts(user, &[], &needs).await?;
+        let first = at_worker.iter().zip(at_origins).position(|(here, there)| *here && !there);
+        Ok(first.map(|index| needs.swap_remove(index)))
+    }
+
+    /// The names in the ACLs on topics that apply to a user, and have this permission type.
+    async fn names_in_acls(&self, user: &Principal, permission_type: i8) -> Result<BTreeSet<String>> {
         let mut names = BTreeSet::new();
         for principal in [user, &Principal::user(WILDCARD)] {
             let filter = DeleteAclsFilter {
@@ -136,14 +168,11 @@ impl Checker {
                 principal_filter: Some(principal.to_string()),
                 host_filter: None,
                 operation: ANY,
-                permission_type: Permission::Allow.code(),
+                permission_type,
             };
             let response = self.call(admin::acls::describe(filter)).await?;
             check_code(response.error_code)?;
-
-            for resource in response.resources {
-                names.extend(resource.resource_name.strip_prefix(reserved::CONNECTOR).map(str::to_owned));
-            }
+            names.extend(response.resources.into_iter().map(|resource| resource.resource_name));
         }
         Ok(names)
     }

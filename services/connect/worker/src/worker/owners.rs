@@ -56,6 +56,17 @@ impl Worker {
         self.0.request_checker.verdicts(user, origins, needs).await
     }
 
+    /// What a user may do at the worker's address and not at its own: one of the needs, or an operation on some topic.
+    pub async fn denied_by_address(
+        &self,
+        user: &Principal,
+        origins: &[IpAddr],
+        needs: &[Need],
+        on_any_topic: &[AclOperation],
+    ) -> Result<Option<Need>, Error> {
+        self.0.request_checker.denied_by_address(user, origins, needs, on_any_topic).await
+    }
+
     /// Whether there is a name for which a user may perform an operation on a connector.
     pub async fn allows_on_any_connector(
         &self,
