@@ -2,7 +2,7 @@
 
 import contextlib
 import json
-import socket
+import re
 
 from harness import wait_for
 from regressions import ENCRYPTION_RULES
@@ -50,20 +50,26 @@ def running_writers_stop_at_new_encryption_rules(platform, team):
 
 def a_change_is_recorded_if_its_service_crashes(platform, team):
     """Its record was only in the service's memory."""
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        url = f"jdbc:postgresql://127.0.0.1:{silent.getsockname()[1]}/shop"
-        statement = (f"CREATE SOURCE CONNECTOR `interrupted` WITH ('connector.class'='JdbcSourceConnector',"
-                     f" 'connection.url'='{url}', 'connection.user'='reader', 'mode'='bulk', 'topic.prefix'='db-');")
-        silent.settimeout(PATIENCE_S)
-        with contextlib.closing(platform.operator.send(platform.sql, "POST /ksql", {"sql": statement})):
-            # The worker validates the configuration.
-            with silent.accept()[0]:
-                platform.sql.kill()
-                platform.connect.kill()
+    def create(name):
+        return (f"CREATE SINK CONNECTOR `{name}` WITH ('connector.class'='FileStreamSink', 'topics'='{team.name}-copy',"
+                f" 'file'='{name}.txt');")
+
+    # After one write above its quota, the worker cannot store a configuration for long.
+    worker = re.search(r"connect-\S+", platform.administer("cluster services"))[0]
+    platform.administer(f"quota set producer_byte_rate=1 --user {worker}")
+    with contextlib.ExitStack() as requests:
+        for name in ("throttled", "interrupted"):
+            request = platform.operator.send(platform.sql, "POST /ksql", {"sql": create(name)})
+            requests.enter_context(contextlib.closing(request))
+            spool = next(platform.broker.dir.rglob(".audit"))
+            wait_for("two attempts", lambda name=name, spool=spool: spool.read_bytes().count(name.encode()) >= 2)
+        platform.sql.kill()
+        platform.connect.kill()
 
     def unknown():
         records = [record for record in platform.audit_log() if record["outcome"] == "unknown"]
-        return sorted((record["interface"], record["principal"], record["resource"]) for record in records)
+        others = [record for record in records if record["resource"] != "throttled"]
+        return sorted((record["interface"], record["principal"], record["resource"]) for record in others)
 
     # No change that has ended is among them.
     expected = [(interface, "User:operator", "interrupted") for interface in ("connect", "sql")]
