@@ -204,9 +204,12 @@ def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
 
     # A limit had cut these rows off from their equals.
     limited = {"query": "SELECT LEFT(note, 1) AS note, at FROM noisy", "query.suffix": "LIMIT 7"}
-    it.source("limited", keys | limited | {"topic.prefix": "limited"})
-    it.read_until("limited", "l")
-    assert sorted(row["note"] for row in it.read("limited")) == sorted(note[0] for note in [*notes, "last"])
+    counted = {"query": "SELECT LEFT(note, 1) AS note, CASE WHEN note = 'last' THEN 2 ELSE 1 END AS turn FROM noisy",
+               "mode": "incrementing", "incrementing.column.name": "turn"}
+    for name, more in (("limited", {}), ("tied", counted)):
+        it.source(name, keys | limited | more | {"topic.prefix": name})
+        it.read_until(name, "l")
+        assert sorted(row["note"] for row in it.read(name)) == sorted(note[0] for note in [*notes, "last"])
 
 
 def a_timestamp_that_has_changed_since_its_offset_stops_the_task(it: Setting) -> None:

@@ -44,6 +44,7 @@ pub struct Order {
     /// Whether the timestamp's columns have no time zone.
     is_local: bool,
     is_keyed: bool,
+    has_ties: bool,
     pub counter: Option<String>,
     digest: Option<(usize, String)>,
 }
@@ -128,13 +129,22 @@ impl Order {
         let first = settings.timestamp_columns.of(names)?.first().and_then(|name| find(columns, name).ok());
         let is_local = first.is_some_and(|column| matches!(column.class, Class::Timestamp { is_zoned: false, .. }));
         let is_keyed = counter.is_some() || !primary.is_empty();
+        let has_ties = match counter {
+            Some(column) => !column.is_primary || primary.len() > 1,
+            None => digest.is_some() && !is_keyed,
+        };
         let counter = counter.map(|column| reference(dialect, column));
-        Ok(Self { dialect, timestamp, is_local, is_keyed, counter, digest })
+        Ok(Self { dialect, timestamp, is_local, is_keyed, has_ties, counter, digest })
     }
 
     /// Whether a row's place depends on no other columns than its timestamp, its counter and its key.
     pub fn is_keyed(&self) -> bool {
         self.is_keyed
+    }
+
+    /// Whether two rows can have one place.
+    pub fn has_ties(&self) -> bool {
+        self.has_ties
     }
 
     /// Whether a digest of all columns orders the rows of a timestamp. A query can give another one at each execution,

@@ -6,7 +6,7 @@
 use highwater_connect_api::{Error, Object, Result};
 use serde_json::Value;
 
-use super::cursor::{Order, Place};
+use super::cursor::Place;
 use super::recent::Past;
 use crate::database::Connection;
 
@@ -53,14 +53,4 @@ impl Checksum {
         }
         Ok(checksum)
     }
-}
-
-/// The last timestamp of a query that selects only places.
-pub async fn last_timestamp(connection: &mut Connection, query: &str, order: &Order) -> Result<Option<i64>> {
-    let mut rows = connection.stream(query).await?;
-    let mut last = None;
-    while let Some(row) = rows.next().await? {
-        last = order.place(&row, 0)?.timestamp;
-    }
-    Ok(last)
 }

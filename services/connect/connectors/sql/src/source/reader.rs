@@ -20,7 +20,7 @@ use tokio::sync::mpsc::Sender;
 use super::cursor::{Order, Place, Position};
 use super::decode::Decoder;
 use super::horizon::{self, Bound, Horizon};
-use super::keyless::{self, Checksum};
+use super::keyless::Checksum;
 use super::recent::{Past, RecentRows};
 use super::settings::Settings;
 use super::tables;
@@ -360,23 +360,19 @@ impl Input {
             bound.timestamp = column.safe_bound(bound.timestamp, connection, warnings).await?;
         }
 
+        let places = |bound| order.query(&self.relation, &[], &self.position, bound);
         let mut suffix = settings.suffix.as_str();
-        let mut is_blocked = false;
-        if order.digests_whole_rows() {
-            let places = |bound| order.query(&self.relation, &[], &self.position, bound);
+        if !suffix.is_empty() && order.has_ties() {
+            bound = limited_bound(connection, &format!("{} {suffix}", places(bound)), order, bound).await?;
+            suffix = "";
+        }
 
-            // A limit only chooses the last timestamp.
-            if !suffix.is_empty() {
-                let limited = format!("{} {}", places(bound), std::mem::take(&mut suffix));
-                let last = keyless::last_timestamp(connection, &limited, order).await?;
-                bound.timestamp = last.map_or(bound.timestamp, |last| last + 1);
-            }
-            if let Some(dirty) = dirty_connection.take()
-                && let Some(first) = uncommitted::first_timestamp(connection, dirty, &places(bound), order).await?
-            {
-                bound.timestamp = first;
-                is_blocked = true;
-            }
+        let mut is_blocked = false;
+        if let Some(dirty) = dirty_connection.take_if(|_| order.digests_whole_rows())
+            && let Some(first) = uncommitted::first_timestamp(connection, dirty, &places(bound), order).await?
+        {
+            bound.timestamp = first;
+            is_blocked = true;
         }
 
         let query = |columns| format!("{} {suffix}", order.query(&self.relation, columns, &self.position, bound));
@@ -526,9 +522,22 @@ fn start(offset: Option<&Object>, initial: &Position) -> Result<Position> {
     offset.map_or_else(|| Ok(initial.clone()), Position::parse)
 }
 
+/// The bound that includes all rows of the last place in a limited query of places. The limit itself could part them.
+async fn limited_bound(connection: &mut Connection, query: &str, order: &Order, mut bound: Bound) -> Result<Bound> {
+    let mut rows = connection.stream(query).await?;
+    while let Some(row) = rows.next().await? {
+        let place = order.place(&row, 0)?;
+        match place.timestamp {
+            Some(timestamp) => bound.timestamp = timestamp + 1,
+            None => bound.counter = place.counter,
+        }
+    }
+    Ok(bound)
+}
+
 /// After the last row of a query its timestamp is complete, unless a suffix has limited the rows.
 fn final_place(last: Place, order: &Order, settings: &Settings) -> Place {
-    if settings.uses_counter || !settings.suffix.is_empty() && !order.digests_whole_rows() {
+    if settings.uses_counter || !settings.suffix.is_empty() && !order.has_ties() {
         return last;
     }
     last.whole_timestamp()
