@@ -154,18 +154,18 @@ def a_notice_is_relayed_once_and_after_all_its_records(it: Pipeline) -> None:
     it.expect_equal()
 
 
-def a_repair_whose_records_have_expired_is_reported(it: Pipeline) -> None:
-    earlier = len(notices(it.target, COPY))
+def a_repair_whose_records_have_expired_stops_the_sink(it: Pipeline) -> None:
+    """The mirror dropped its notice with a warning, and the sink kept its extra rows."""
+    it.database.sql("INSERT INTO copy VALUES (-1)")
     admin = AdminClient({"bootstrap.servers": it.source.bootstrap})
     for deleted in admin.delete_records([TopicPartition(TOPIC, 0, OFFSET_END)]).values():
         deleted.result()
     it.announce({"doubt": None})
-    it.wait("the warning", lambda: f"A repair of {TOPIC} is not copied" in str(it.worker.status("mirror")))
-    assert len(notices(it.target, COPY)) == earlier
+    it.wait("the sink's stop", lambda: "records are gone" in str(it.worker.status("sink")))
+    assert it.rows("copy") == [(-1,), *it.rows("wares")]
 
     it.database.sql("ALTER TABLE wares ALTER id TYPE int USING id + 10000")
     it.expect_equal()
-    it.wait("the end of the warning", lambda: "lost_input" not in str(it.worker.status("mirror")))
 
 
 def a_source_that_denies_its_notices_is_still_copied(target: Broker, worker: Worker) -> None:
@@ -224,7 +224,7 @@ def main() -> None:
         pipeline = Pipeline(database, source, target, capture, worker)
         for check in (a_copy_loses_the_rows_that_its_table_has_lost, a_repair_in_a_backlog_begins_at_the_same_records,
                       a_reset_of_the_mirror_brings_no_lost_row_back, a_notice_is_relayed_once_and_after_all_its_records,
-                      a_repair_whose_records_have_expired_is_reported,
+                      a_repair_whose_records_have_expired_stops_the_sink,
                       a_repair_in_a_new_source_topic_begins_after_the_old_records):
             check(pipeline)
             print(f"mirror: {check.__name__} passed", flush=True)

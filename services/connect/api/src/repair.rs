@@ -76,6 +76,9 @@ pub struct Notice {
     /// Where they end, for readers that ask the brokers nothing.
     #[serde(default)]
     pub ends: Vec<i64>,
+    /// Whether the topic is a mirror's copy that may lack some of them.
+    #[serde(default)]
+    pub is_incomplete: bool,
     /// Where they come from.
     #[serde(flatten)]
     pub provenance: Provenance,

@@ -46,6 +46,9 @@ struct Notice {
     /// An offset for each partition that the topic had then.
     begins: Vec<i64>,
     ends: Vec<i64>,
+    /// Whether the topic is a mirror's copy that may lack some of the repair's records.
+    #[serde(default)]
+    is_incomplete: bool,
     /// Why a row that was not sent again may still be wanted.
     doubt: Option<String>,
     /// That of its record.
@@ -131,6 +134,11 @@ impl Repairs {
 
         let objection = match table.deletes_stale_rows {
             Some(false) => return None,
+            _ if notice.is_incomplete => Some(format!(
+                "a mirror has missed some records of a repair of {}. Run `highwater connect snapshot SOURCE TABLE \
+                 --repair` in its source cluster",
+                table.topic
+            )),
             Some(true) => None,
             None => notice.doubt.as_ref().map(|doubt| objection(table, doubt)),
         };
@@ -149,6 +157,8 @@ impl Repairs {
 
         let mut notices = lock(&self.notices);
         let own = notices.entry(topic.to_owned()).or_default();
+        // A query that has stopped at an incomplete repair reads on to the next.
+        own.retain(|earlier| !earlier.is_incomplete);
         own.push(Notice { timestamp: record.timestamp, ..notice });
         own.drain(..own.len().saturating_sub(NOTICES_MAX));
     }

@@ -4,7 +4,7 @@
 //! * A notice is relayed once all partitions are copied up to its ends. Until then no newer one replaces it, so
 //!   frequent repairs cannot starve a copy that lags.
 //! * A notice is relayed again if records from before its repair are copied again.
-//! * A notice is dropped if the copy may lack some of the repair's records, since sinks would delete their rows.
+//! * A notice is marked if the copy may lack some of the repair's records, so that sinks stop instead of deleting their rows.
 //! * The work is done in *rounds*, while the task waits for records. No failure of a round holds up any record.
 
 use std::collections::BTreeMap;
@@ -279,20 +279,16 @@ impl Translator {
             is_complete &= *log_start <= offsets.start;
         }
 
-        let warnings = &self.source.warnings;
-        if !is_complete {
-            // Without earlier records, the copy has no extra rows.
-            if begins.iter().any(|begin| *begin > 0) {
-                report_loss(warnings, &record.topic);
-            }
+        // Without earlier records, the copy has no extra rows.
+        if !is_complete && begins.iter().all(|begin| *begin == 0) {
             return Ok(Verdict::Drop);
         }
-        warnings.resolve(WarningKind::LostInput, &subject(&record.topic));
 
         let surplus = self.surplus_bounds(record, ids);
         begins.extend(&surplus);
         ends.extend(&surplus);
-        let notice = Notice { topic_id: ids.target.to_string(), begins, ends, ..record.notice.clone() };
+        let is_incomplete = !is_complete || record.notice.is_incomplete;
+        let notice = Notice { topic_id: ids.target.to_string(), begins, ends, is_incomplete, ..record.notice.clone() };
         Ok(Verdict::Relay(NoticeRecord { topic: remote.into(), notice, timestamp: record.timestamp }))
     }
 }
@@ -320,12 +316,4 @@ fn subject(topic: &str) -> String {
 
 fn report_delay(warnings: &Warnings, subject: &str, error: &Error) {
     warnings.raise(WarningKind::Other, subject, format_args!("repairs of captured tables are not copied: {error}"));
-}
-
-fn report_loss(warnings: &Warnings, topic: &str) {
-    let message = format!(
-        "A repair of {topic} is not copied, since a cluster lacks its first records. The copy's readers may keep extra \
-         rows. In the source, run `highwater connect snapshot CONNECTOR TABLE --repair`."
-    );
-    warnings.raise_lasting(WarningKind::LostInput, &subject(topic), message);
 }

@@ -125,7 +125,7 @@ impl<'a> KeyEpochs<'a> {
         }
         wait.ends.retain(|partition, end| next.get(partition).is_some_and(|next| next < end));
 
-        let mut cursor = Cursor::new(next.into_values().collect());
+        let mut cursor = Cursor::new(next.into_values().collect(), false);
         while let Some((partition, records)) = cursor.next(self.run, &wait.ends).await? {
             if records.first().is_some_and(|record| repair::key_epoch(&record.headers) < epoch) {
                 return Ok(false);

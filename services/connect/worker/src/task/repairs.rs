@@ -332,7 +332,7 @@ impl<'a> Repairs<'a> {
 
         let Notice { id, provenance, .. } = notice;
         let repair = Repair { id, topic, routed_topic: route.topic, provenance, begins, ends };
-        Ok(Some(Job { repair, cursor: Cursor::new(notice.begins), prune: Prune::default() }))
+        Ok(Some(Job { repair, cursor: Cursor::new(notice.begins, notice.is_incomplete), prune: Prune::default() }))
     }
 }
 

@@ -24,6 +24,8 @@ const CONSUMER_KEYS: [(&str, &str); 2] = [("allow.auto.create.topics", "false"),
 /// How far a topic is read again.
 pub(super) struct Cursor {
     begins: Vec<i64>,
+    /// Whether the topic has never had some of the records.
+    is_incomplete: bool,
     /// Opened by the first read.
     session: Option<Session>,
     partitions: BTreeMap<TopicPartition, Partition>,
@@ -45,19 +47,19 @@ pub(super) struct Rereader<'a> {
 }
 
 impl Cursor {
-    pub fn new(begins: Vec<i64>) -> Self {
-        Self { begins, session: None, partitions: BTreeMap::new(), has_gaps: false }
+    pub fn new(begins: Vec<i64>, is_incomplete: bool) -> Self {
+        Self { begins, is_incomplete, session: None, partitions: BTreeMap::new(), has_gaps: is_incomplete }
     }
 
     /// Reads from the start, and past open transactions, of which one may be the task's own.
     pub fn uncommitted(run: &Run) -> Result<Self> {
         let session =
             run.recipe.isolated_session(&run.host, Role::Consumer, &CONSUMER_KEYS, Isolation::ReadUncommitted)?;
-        Ok(Self { session: Some(session), ..Self::new(Vec::new()) })
+        Ok(Self { session: Some(session), ..Self::new(Vec::new(), false) })
     }
 
     pub fn rewind(&mut self) {
-        *self = Self::new(std::mem::take(&mut self.begins));
+        *self = Self::new(std::mem::take(&mut self.begins), self.is_incomplete);
     }
 
     /// The next records of one partition that are below its end.

@@ -55,7 +55,7 @@ impl Writer<'_> {
 
         // All records of a newer topic are the repair's.
         let begins = if begin.topic_id.as_ref() == Some(&topic_id) { begin.begins } else { Vec::new() };
-        self.publish(topic, Notice { id: 0, topic_id, begins, ends, provenance }, None).await
+        self.publish(topic, Notice { id: 0, topic_id, begins, ends, is_incomplete: false, provenance }, None).await
     }
 
     /// Publishes a mirror's notice. It keeps its timestamp, as the copied records do.
