@@ -142,6 +142,19 @@ fn a_doubt_stops_the_queries_at_a_stale_row_until_the_table_decides() {
     }
 }
 
+#[test]
+fn a_repair_that_a_mirror_has_copied_in_part_deletes_nothing_until_the_next() {
+    let mut fixture = with_rows(Venue::Interactive);
+    announce(&fixture, &json!({"ends": [2, 2], "is_incomplete": true}));
+    let mut errors = fixture.sandbox.take_stops();
+    errors.push(fixture.try_rows("SELECT * FROM t;").unwrap_err());
+    assert_eq!(errors.iter().filter(|error| error.contains("a mirror has missed")).count(), 2, "{errors:?}");
+
+    send_row(&fixture, 1, 1);
+    announce(&fixture, &json!({"id": 2, "ends": [2, 3]}));
+    assert_eq!(fixture.try_rows("SELECT * FROM t;").unwrap(), ["1|1"]);
+}
+
 /// On a backlog, the deletions followed the table's last event at once, and only the last of the notices counted.
 #[test]
 fn a_join_sees_a_repair_at_its_time() {
