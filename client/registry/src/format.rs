@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
 
 use highwater_client::{Error, Serde, SerdeError};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
@@ -43,6 +44,7 @@ pub struct Format {
     schema: ParsedSchema,
     encoder: OnceLock<Encoder>,
     rules_check: RulesCheck,
+    created: Instant,
     writers: Mutex<BTreeMap<SchemaRef, WriterSchema>>,
 }
 
@@ -74,6 +76,7 @@ impl Format {
             schema,
             encoder: OnceLock::new(),
             rules_check: RulesCheck::default(),
+            created: Instant::now(),
             writers: Mutex::default(),
         })
     }
@@ -114,7 +117,7 @@ impl Format {
 
     fn check_rules(&self) -> Result<(), SerdeError> {
         let subject = &self.subject;
-        match self.rules_check.conclude(self.registry.client.has_encryption_rules(subject)) {
+        match self.rules_check.conclude(self.created.elapsed(), self.registry.client.has_encryption_rules(subject)) {
             Ok(false) => Ok(()),
             Ok(true) => Err(SerdeError::transient(encryption_refusal(subject))),
             Err(error) => Err(SerdeError::transient(format_args!("cannot get the rules of {subject}: {error}"))),
@@ -123,7 +126,7 @@ impl Format {
 
     fn write<T: Serialize + DeserializeOwned>(&self, value: &T, out: &mut Vec<u8>) -> Result<(), SerdeError> {
         let Encoder { prefix, codec } = self.encoder()?;
-        if self.rules_check.is_due() {
+        if self.rules_check.is_due(self.created.elapsed()) {
             self.check_rules()?;
         }
         out.extend_from_slice(prefix);

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use highwater_formats::ParsedSchema;
@@ -88,6 +89,7 @@ pub struct RecordEncoder {
     has_warned_of_ambiguity: bool,
     /// The subjects that are written, each with its registry.
     subjects: Vec<(String, Registry, RulesCheck)>,
+    created: Instant,
 }
 
 /// A key or a value does not fit its schema.
@@ -131,6 +133,7 @@ impl RecordEncoder {
             is_form_explicit: options.plain_json || options.standard_json,
             has_warned_of_ambiguity: false,
             subjects,
+            created: Instant::now(),
         };
         encoder.check_rules()?;
         Ok(encoder)
@@ -139,7 +142,8 @@ impl RecordEncoder {
     /// Fails if a subject has encryption rules, also new ones.
     pub fn check_rules(&self) -> Result<(), CliError> {
         for (subject, registry, check) in &self.subjects {
-            if check.is_due() && check.conclude(registry.has_encryption_rules(subject))? {
+            let uptime = self.created.elapsed();
+            if check.is_due(uptime) && check.conclude(uptime, registry.has_encryption_rules(subject))? {
                 return Err(CliError::Usage(encryption_refusal(subject)));
             }
         }

@@ -104,6 +104,7 @@ struct Writer {
     is_raw: bool,
     expires: Option<Instant>,
     rules_check: RulesCheck,
+    created: Instant,
 }
 
 struct Reader {
@@ -140,7 +141,9 @@ impl RegistryConverter {
         let schema = data.schema.as_ref().unwrap_or_else(|| &self.implied[implied_position(&data.value)]);
         let known = self.writers.peek(schema).and_then(|writers| writers.by_topic.get(topic));
         let is_current = |writer: &Writer| writer.expires.is_none_or(|at| Instant::now() < at);
-        if let Some(writer) = known.filter(|writer| is_current(writer) && !writer.rules_check.is_due()) {
+        if let Some(writer) =
+            known.filter(|writer| is_current(writer) && !writer.rules_check.is_due(writer.created.elapsed()))
+        {
             return writer.write(&data.value).map(Some);
         }
 
@@ -153,7 +156,7 @@ impl RegistryConverter {
         };
 
         let response = self.latest_has_rules(topic, &schema, is_new).await;
-        self.check_rules(topic, writer.rules_check.conclude(response)?)?;
+        self.check_rules(topic, writer.rules_check.conclude(writer.created.elapsed(), response)?)?;
         let written = writer.write(&data.value);
 
         let by_topic = &mut self.writers.entry(&schema, Writers::default).by_topic;
@@ -215,7 +218,14 @@ impl RegistryConverter {
         if self.language == SchemaType::Protobuf {
             write_message_indexes(&[0], &mut prefix);
         }
-        Ok(Writer { prefix, is_raw: is_raw(encoding.target()), encoding, expires, rules_check: RulesCheck::default() })
+        Ok(Writer {
+            prefix,
+            is_raw: is_raw(encoding.target()),
+            encoding,
+            expires,
+            rules_check: RulesCheck::default(),
+            created: Instant::now(),
+        })
     }
 
     /// Whether the latest version of a record's subject has encryption rules that would stop this converter.

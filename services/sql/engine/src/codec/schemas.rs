@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
 
 use highwater_formats::avro::FieldAliases;
 use highwater_formats::connect::{self, Decoding, Options};
@@ -57,6 +58,7 @@ pub(super) struct Schemas {
     registry: Arc<dyn Registry>,
     writer: OnceLock<Writer>,
     rules_check: RulesCheck,
+    created: Instant,
     /// See [`encode_null`](Self::encode_null).
     null: OnceLock<Vec<u8>>,
     readers: Cache<WrittenWith, Reader>,
@@ -93,6 +95,7 @@ impl Schemas {
             registry: Arc::clone(registry),
             writer: OnceLock::new(),
             rules_check: RulesCheck::default(),
+            created: Instant::now(),
             null: OnceLock::new(),
             readers: Cache::default(),
             logical_types: Cache::default(),
@@ -140,7 +143,7 @@ impl Schemas {
 
     pub fn encode(&self, value: Value, out: &mut Vec<u8>) -> Result<()> {
         let Writer { prefix, view, encoding } = self.writer()?;
-        if self.format.encoding.language().is_some() && self.rules_check.is_due() {
+        if self.format.encoding.language().is_some() && self.rules_check.is_due(self.created.elapsed()) {
             self.check_rules()?;
         }
         out.extend(prefix);
@@ -166,7 +169,8 @@ impl Schemas {
 
     /// The error is transient, so that a query waits and skips no record.
     fn check_rules(&self) -> Result<()> {
-        if self.rules_check.conclude(self.registry.has_encryption_rules(&self.subject, self.format.schema_id))? {
+        let response = self.registry.has_encryption_rules(&self.subject, self.format.schema_id);
+        if self.rules_check.conclude(self.created.elapsed(), response)? {
             return Err(SerdeError::transient(encryption_refusal(&self.subject)));
         }
         Ok(())
