@@ -195,7 +195,10 @@ def the_status_names_a_failure():
 
 
 def try_writes_nothing(bootstrap):
-    before = highwater("topic", "list", "-b", bootstrap)
+    def topics():
+        return [line.split()[0] for line in highwater("topic", "list", "-b", bootstrap).splitlines()]
+
+    before = topics()
     hoist = {"transforms": "h", "transforms.h.type": "org.apache.kafka.connect.transforms.HoistField$Value",
              "transforms.h.field": "text"}
     source = save("s.properties", {"connector.class": "FileStreamSource", "file": "test.txt", "topic": "new"} | hoist)
@@ -207,7 +210,7 @@ def try_writes_nothing(bootstrap):
         assert rows("try", file, "-n", "2", "-b", bootstrap) == expected
     save(sink, sink_keys | {"value.converter": "LongConverter"})
     assert "5 of 5 records have failed" in connect("try", sink, "-b", bootstrap, code=FAILED)
-    assert highwater("topic", "list", "-b", bootstrap) == before and not Path("new.txt").exists()
+    assert topics() == before and not Path("new.txt").exists()
 
 
 def the_rest_api_names_only_what_is_allowed():

@@ -105,8 +105,11 @@ export async function check(prepare) {
     }
   } catch (error) {
     process.exitCode = 1;
+    for (const user of User.all) {
+      console.error(user.page.url(), user.errors, (await user.text().catch(String)).slice(0, 3000));
+    }
+    // Last, since CI's summary has only the end of a log.
     console.error(error);
-    for (const user of User.all) console.error(user.page.url(), user.errors, (await user.text()).slice(0, 3000));
   } finally {
     for (const cleanup of cleanups) await cleanup();
     rmSync(work, { recursive: true });

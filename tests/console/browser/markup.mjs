@@ -23,7 +23,8 @@ await check(async () => {
     await user.open(address, MARKUP, ...more);
     assert.equal(await user.page.$("main img, dialog img, #planted"), null, address);
   };
-  const topics = () => platform.cli(["topic", "list"]);
+  // Only the names, since the services' topics grow by themselves.
+  const topics = () => platform.cli(["topic", "list"]).match(/^\S+/gm);
   return {
     async "markup in records, schemas, groups, connectors, queries, users and errors stays text"() {
       const cluster = (await (await platform.send(`${platform.http}/v3/clusters`)).json()).data[0].metadata.self;
@@ -142,7 +143,7 @@ await check(async () => {
         body,
       );
       assert(!page.frames()[1].url().startsWith(platform.console), "the console is in a frame");
-      assert.equal(topics(), before);
+      assert.deepEqual(topics(), before);
       await page.close();
       // The same request does its work when it comes from no other origin.
       assert((await fetch(`${platform.console}api/rest`, { method: "POST", body })).ok);

@@ -119,8 +119,10 @@ def main(binary, screenshot=None):
                 assert get(ports[2], "/ready") == b"ready\n"
                 linger()
                 panels = json.loads(subprocess.check_output([binary, "metrics", "dashboard"]))["panels"]
-                empty = [it["title"] for it in panels if not prometheus.values(it["targets"][0]["expr"])]
-                assert all(title.startswith(WITHOUT_SERIES) for title in empty), empty
+                # A group has no lag while its coordinator moves back to the restarted broker.
+                for panel in panels:
+                    if not panel["title"].startswith(WITHOUT_SERIES):
+                        prometheus.expect(f"count({panel['targets'][0]['expr']}) > bool 0", [1])
                 if screenshot:
                     prometheus.screenshot(screenshot, [WRITTEN, OUT_OF_SYNC], int(time.monotonic() - began))
 
