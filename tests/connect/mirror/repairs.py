@@ -168,8 +168,8 @@ def a_repair_whose_records_have_expired_stops_the_sink(it: Pipeline) -> None:
     it.expect_equal()
 
 
-def a_source_that_denies_its_notices_is_still_copied(target: Broker, worker: Worker) -> None:
-    """Sinks stop at a truncation without the header, instead of waiting for a notice."""
+def a_denial_of_the_notices_stops_only_captured_tables(target: Broker, worker: Worker) -> None:
+    """The mirror went on with a warning, and its readers kept their extra rows."""
     authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     with Broker(authorizer, "allow.everyone.if.no.acl.found=true") as source:
         source.run("acl", "create", "--principal", "other", "--operation", "Read", "--topic", NOTICES)
@@ -179,12 +179,17 @@ def a_source_that_denies_its_notices_is_still_copied(target: Broker, worker: Wor
         assert producer.flush(60) == 0
 
         for topic in "plain", "captured":
-            worker.put(topic, mirror_keys(source, topic))
-            [copy] = wait_for_messages(target.bootstrap, f"east.{topic}", 1)
-            assert "__highwater.announced" not in dict(copy.headers() or [])
-        wait_for(lambda: f"the warning in {worker.status('captured')}",
-                 lambda: NOTICES in str(worker.status("captured")))
+            worker.put(topic, mirror_keys(source, topic) | {"tasks.max": 1})
+        wait_for_messages(target.bootstrap, "east.plain", 1)
         assert "warnings" not in str(worker.status("plain")), worker.status("plain")
+        wait_for(lambda: f"a stop in {worker.status('captured')}",
+                 lambda: all(text in str(worker.status("captured")) for text in ("FAILED", NOTICES)))
+        assert not consume(target.bootstrap, "east.captured")
+
+        source.run("acl", "create", "--principal", "ANONYMOUS", "--operation", "Read", "--topic", NOTICES)
+        worker.call("POST", "/connectors/captured/tasks/0/restart")
+        [copy] = wait_for_messages(target.bootstrap, "east.captured", 1)
+        assert "__highwater.announced" in dict(copy.headers())
 
 
 def a_new_key_epoch_is_copied_after_all_older_records(source: Broker, target: Broker, worker: Worker) -> None:
@@ -230,8 +235,8 @@ def main() -> None:
             print(f"mirror: {check.__name__} passed", flush=True)
         a_new_key_epoch_is_copied_after_all_older_records(source, target, worker)
         print("mirror: a_new_key_epoch_is_copied_after_all_older_records passed", flush=True)
-        a_source_that_denies_its_notices_is_still_copied(target, worker)
-    print("mirror: a_source_that_denies_its_notices_is_still_copied passed")
+        a_denial_of_the_notices_stops_only_captured_tables(target, worker)
+    print("mirror: a_denial_of_the_notices_stops_only_captured_tables passed")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,8 @@
 //!   frequent repairs cannot starve a copy that lags.
 //! * A notice is relayed again if records from before its repair are copied again.
 //! * A notice is marked if the copy may lack some of the repair's records, so that sinks stop instead of deleting their rows.
-//! * The work is done in *rounds*, while the task waits for records. No failure of a round holds up any record.
+//! * The work is done in *rounds*, while the task waits for records. An outage delays a notice, but no record.
+//! * A denial stops a task that copies a captured table, since its readers would never learn of a repair.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -49,9 +50,9 @@ pub(crate) struct Relay {
     round: Pending<'static, Box<Translator>>,
     topics: Topics,
     warnings: Warnings,
-    /// Why the notices could not be read the last time.
+    /// Why the notices could not be read the last time, or what a round was denied.
     failure: Option<Error>,
-    /// Whether the task has met a record of a captured table. Other topics have no notices to miss.
+    /// Whether the task has met a record or a notice of a captured table. Other topics have no notices to miss.
     has_captured: bool,
     outcomes: Vec<Outcome>,
 }
@@ -69,6 +70,8 @@ struct Translator {
     /// By topic.
     waiting: BTreeMap<String, NoticeRecord>,
     failure: Option<Error>,
+    /// Whether one of the task's topics has a notice.
+    has_notice: bool,
     outcomes: Vec<Outcome>,
 }
 
@@ -106,10 +109,11 @@ impl Relay {
             settled: settled.map(|(partition, offset)| (partition.clone(), offset.clone())).collect(),
             waiting: BTreeMap::new(),
             failure: None,
+            has_notice: false,
             outcomes: Vec::new(),
         });
 
-        // A denial has to be known before the first truncation is copied.
+        // A denial has to be known before the first record is copied.
         translator.failure = translator.notices.catch_up(&mut translator.source).await.err();
         Ok(Some(Self {
             failure: translator.failure.clone(),
@@ -133,15 +137,21 @@ impl Relay {
     }
 
     pub fn note_records(&mut self, records: &[Record]) {
-        let is_captured = |record: &Record| record.headers.iter().any(|(key, _)| key == repair::COLUMNS_HEADER);
+        let is_captured = |record: &Record| {
+            record.headers.iter().any(|(key, _)| key == repair::COLUMNS_HEADER || key == repair::ANNOUNCED_HEADER)
+        };
         if !self.has_captured && records.iter().any(is_captured) {
             self.has_captured = true;
             self.report_failure();
         }
     }
 
-    pub fn is_denied(&self) -> bool {
-        self.failure.as_ref().is_some_and(is_denial)
+    /// Fails if the readers of a captured table would miss its repairs.
+    pub fn check(&self) -> Result<()> {
+        match self.failure.as_ref().filter(|error| self.has_captured && is_denial(error)) {
+            Some(denial) => Err(denial.clone().about("repairs of captured tables cannot be copied")),
+            None => Ok(()),
+        }
     }
 
     /// Works for as long as it is polled. The next call continues the round.
@@ -149,6 +159,7 @@ impl Relay {
         loop {
             let mut translator = (&mut self.round).await;
             self.failure = translator.failure.clone();
+            self.has_captured |= translator.has_notice;
             self.outcomes.append(&mut translator.outcomes);
             self.report_failure();
             self.round = Box::pin(translator.run_round(Rc::clone(&self.topics)));
@@ -172,11 +183,12 @@ impl Translator {
         sleep(if self.failure.as_ref().is_some_and(is_denial) { DENIED_INTERVAL } else { ROUND_INTERVAL }).await;
         self.failure = self.notices.catch_up(&mut self.source).await.err();
 
-        if !topics.keys().any(|topic| self.notices.newest.contains_key(topic)) {
+        self.has_notice = topics.keys().any(|topic| self.notices.newest.contains_key(topic));
+        if !self.has_notice {
             return self;
         }
         if let Err(error) = self.read_syncs().await {
-            report_delay(&self.source.warnings, &self.syncs.partition.topic, &error);
+            self.note_failure(&self.syncs.partition.topic.clone(), error);
             return self;
         }
         self.source.warnings.clear(WarningKind::Other, &self.syncs.partition.topic);
@@ -185,11 +197,19 @@ impl Translator {
             let next = self.waiting.remove(topic).or_else(|| self.notices.newest.get(topic).cloned());
             let Some(record) = next else { continue };
             if let Err(error) = self.handle(&record, *ids).await {
-                report_delay(&self.source.warnings, &subject(topic), &error);
+                self.note_failure(&subject(topic), error);
                 self.waiting.insert(topic.clone(), record);
             }
         }
         self
+    }
+
+    fn note_failure(&mut self, subject: &str, error: Error) {
+        if is_denial(&error) {
+            self.failure = Some(error);
+        } else {
+            report_delay(&self.source.warnings, subject, &error);
+        }
     }
 
     async fn read_syncs(&mut self) -> Result<()> {
@@ -315,5 +335,5 @@ fn subject(topic: &str) -> String {
 }
 
 fn report_delay(warnings: &Warnings, subject: &str, error: &Error) {
-    warnings.raise(WarningKind::Other, subject, format_args!("repairs of captured tables are not copied: {error}"));
+    warnings.raise(WarningKind::Other, subject, format_args!("repairs of captured tables are delayed: {error}"));
 }

@@ -166,6 +166,7 @@ impl SourceTask {
             self.release_held().await?;
         }
         self.wait_for_records().await?;
+        self.relay.as_ref().map_or(Ok(()), Relay::check)?;
         if self.unreachable_at.take_if(|at| at.elapsed() >= UNREACHABLE_LINGER).is_some() {
             self.warnings.clear(WarningKind::StalledInput, UNREACHABLE);
         }
@@ -420,7 +421,7 @@ impl SourceTask {
     fn take_batch(&mut self) -> SourceBatch {
         let mut batch = SourceBatch::default();
         let mut bytes = 0;
-        let has_notices = self.relay.as_ref().is_some_and(|relay| !relay.is_denied());
+        let has_notices = self.relay.is_some();
 
         while let Some((partition, records)) = self.fetched.front_mut() {
             let copied = self.partitions.get_mut(partition).expect("only known partitions are assigned");
