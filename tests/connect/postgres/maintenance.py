@@ -106,7 +106,14 @@ def an_unrecognized_copy_stops_the_task(it: Capture) -> None:
     keys = {"column.exclude.list": ".*users.pin", "column.publish.list": "public.brief.pin"}
     it.start(keys)
     it.sql("CREATE TABLE early_2 AS SELECT 1 id, 'shown' pin")
-    wait_for_messages(it.bootstrap, "db.public.early_2", 1)
+    it.expect_failure("public.early_2.pin may be a copy of the excluded")
+
+    # One entry covers the later partitions too.
+    keys["column.publish.list"] += ",public.early.pin"
+    it.start(keys)
+    it.sql("CREATE TABLE early_3 AS TABLE early_2")
+    for table in "early_2", "early_3":
+        wait_for_messages(it.bootstrap, f"db.public.{table}", 1)
     it.expect_warnings("other", set())
 
     it.sql("CREATE TABLE people (LIKE users); ALTER TABLE people DROP pin, ADD code text; "

@@ -6,8 +6,8 @@
 //! those that the original has lost.
 //!
 //! * A key has all its columns, so an excluded column of a new key counts as a namesake too.
-//! * The namesakes that exist at the first start are *accepted*, and so are those in later tables of their kind. After a
-//!   reset of the offsets none is, since the task may have stopped at one.
+//! * The namesakes that exist at the first start are *accepted*. After a reset of the offsets none is, since the task
+//!   may have stopped at one.
 //! * A column that is left out only for its origin is *withheld*. A reset of the offsets would forget that origin.
 //! * Each of both has an offset.
 
@@ -156,12 +156,11 @@ impl Namesakes {
                 continue;
             }
 
-            if has_warned.is_some() || !self.known.borrow().is_surveyed {
-                self.accept_with_warning(column, &origin);
-            } else if is_sibling(&column, &origin) || !self.has_accepted_sibling(&column) {
+            if has_warned.is_none() && self.known.borrow().is_surveyed {
                 return Err(Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
                     .with_remedy("If it is, add it to column.exclude.list. Otherwise add it to column.publish.list."));
             }
+            self.accept_with_warning(column, &origin);
         }
         Ok(())
     }
@@ -196,7 +195,7 @@ impl Namesakes {
 
         for name in table.key.iter().filter(|name| !table.published.contains(name)) {
             let column = format!("{}.{name}", table.table);
-            if !self.has_accepted_sibling(&in_key(&column)) && !is_published(common, &column) {
+            if !self.known.borrow().accepted.contains_key(&in_key(&column)) && !is_published(common, &column) {
                 return Err(Error::config(format_args!("the keys would have the excluded column {column}")).with_remedy(
                     "Exclude its table, choose another key with message.key.columns, or add it to column.publish.list.",
                 ));
@@ -220,11 +219,6 @@ impl Namesakes {
             namesakes.push((format!("{}.{name}", table.table), origin.clone()));
         }
         namesakes
-    }
-
-    /// Whether the column is accepted, also in another partition, tenant or version of its table.
-    fn has_accepted_sibling(&self, column: &str) -> bool {
-        self.known.borrow().accepted.keys().any(|accepted| is_sibling(column, accepted))
     }
 
     fn accept_with_warning(&self, column: String, origin: &str) {
@@ -253,10 +247,6 @@ fn in_key(column: &str) -> String {
     format!("{column} in the key")
 }
 
-fn is_sibling(column: &str, other: &str) -> bool {
-    without_namespace(&without_variant(column)) == without_namespace(&without_variant(other))
-}
-
 fn is_published(common: &Common, column: &str) -> bool {
     common.published_columns.iter().any(|pattern| pattern.selects(column) || pattern.selects(&without_variant(column)))
 }
@@ -273,10 +263,6 @@ fn without_variant(column: &str) -> String {
         [namespace, table, name] => format!("{namespace}.{}.{name}", stem(table)),
         _ => column.to_owned(),
     }
-}
-
-fn without_namespace(name: &str) -> &str {
-    name.split_once('.').map_or(name, |(_, rest)| rest)
 }
 
 fn flag(name: &str, value: bool) -> Object {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{stem, without_namespace};
+use super::stem;
 
 /// The unqualified names that excluded columns have or had. Case is ignored.
 #[derive(Default)]
@@ -84,7 +84,7 @@ impl Original {
 
 /// Whether one table's name, without its namespace, contains the other's.
 fn have_related_names(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(without_namespace);
+    let [one, other] = [one, other].map(|name| name.split_once('.').map_or(name, |(_, table)| table));
     one.contains(other) || other.contains(one)
 }
 
