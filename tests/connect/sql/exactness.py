@@ -180,6 +180,33 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
         expect_notes(it, "unseen", ["first", "prompt", "late", "next", "last"])
 
 
+def a_late_row_without_a_key_is_sent_once_or_stops_the_task(it: Setting) -> None:
+    """A neighbour that had moved on hid it, and a volatile column repeated all rows of its timestamp."""
+    if it.is_postgres:
+        return
+    it.create_events("crowded")
+    it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+    it.sql("INSERT INTO crowded (note, at) VALUES ('stays', '2020-01-01'), ('leaves', '2020-01-01')")
+    keys = {"mode": "timestamp", "timestamp.column.name": "at", "connection.user": "plain"}
+    for name, columns in (("steady", "note, at"), ("ticking", "note, at, CURRENT_TIMESTAMP(6) AS loaded")):
+        it.source(name, keys | {"query": f"SELECT {columns} FROM crowded", "topic.prefix": name})
+        it.read_until(name, "leaves")
+    it.sql("INSERT INTO crowded (note) VALUES ('prompt')")
+    for name in "steady", "ticking":
+        it.read_until(name, "prompt")
+
+    it.sql("INSERT INTO crowded (note, at) VALUES ('late', '2020-01-01')")
+    it.read_until("steady", "late")
+    wait_for("a stop", lambda: "has committed late" in str(it.worker.call("GET", "/connectors/ticking/status")))
+    assert sorted(row["note"] for row in it.read("ticking")) == ["leaves", "prompt", "stays"]
+    it.worker.call("POST", "/connectors/ticking/tasks/0/restart")
+    it.read_until("ticking", "late")
+
+    it.sql("REPLACE INTO crowded SELECT id, 'hidden', at FROM crowded WHERE note = 'leaves'")
+    it.read_until("steady", "hidden")
+    assert sorted(row["note"] for row in it.read("steady")) == ["hidden", "late", "leaves", "prompt", "stays"]
+
+
 def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
     """The rows of one timestamp were ordered by a digest of all columns, which was another in each query."""
     it.create_events("noisy")
@@ -284,4 +311,5 @@ CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropp
           a_statement_that_has_not_written_yet_is_awaited, an_outdated_list_of_transactions_is_not_trusted,
           a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
           a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late,
-          a_timestamp_that_has_changed_since_its_offset_stops_the_task]
+          a_timestamp_that_has_changed_since_its_offset_stops_the_task,
+          a_late_row_without_a_key_is_sent_once_or_stops_the_task]

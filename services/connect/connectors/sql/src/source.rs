@@ -1,5 +1,6 @@
 //! The source, which polls tables or a query.
 
+mod changes;
 mod cursor;
 mod decode;
 mod horizon;

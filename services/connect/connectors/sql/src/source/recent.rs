@@ -8,12 +8,14 @@
 //!
 //! A place is a row's sort key, and a position is the place up to which rows are read.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Instant;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use highwater_connect_api::{Error, Object, Result};
 use serde_json::json;
+use tokio::time::sleep;
 
+use super::changes::Changes;
 use super::cursor::{Order, Place, Position};
 use crate::database::{Column, Connection, Row, Rows};
 
@@ -25,6 +27,8 @@ const PLACES_MIN: usize = 1000;
 const SECTION_DISTANCES: [usize; 4] = [10_000, 1000, 100, 10];
 /// The pause after a comparison, as a multiple of its duration.
 const PAUSE_FACTOR: u32 = 9;
+/// After this long, `NOW()` has another value.
+const CLOCK_TICK: Duration = Duration::from_millis(1100);
 const OFFSET_FIELD: &str = "recent_rows";
 
 /// The last rows that were sent from one input.
@@ -36,8 +40,10 @@ pub struct RecentRows {
     capacity: usize,
     /// Whether a row's place stays when its other columns change.
     is_keyed: bool,
-    /// The timestamps that had more rows at the last comparison than were sent.
-    grown: BTreeSet<Option<i64>>,
+    /// How many places are newer than the last comparison.
+    inserted: usize,
+    /// The late places that it has found. One may stand for a whole timestamp.
+    late: BTreeSet<Place>,
     /// Stands for the places until they are read from the table again.
     stored: Option<Vec<Section>>,
     next_comparison: Instant,
@@ -81,7 +87,8 @@ impl RecentRows {
             places: VecDeque::new(),
             capacity: (PLACES_MAX / inputs).max(PLACES_MIN),
             is_keyed: true,
-            grown: BTreeSet::new(),
+            inserted: 0,
+            late: BTreeSet::new(),
             stored: None,
             next_comparison: Instant::now(),
         }
@@ -125,6 +132,7 @@ impl RecentRows {
         }
         let index = self.places.partition_point(|other| *other <= place);
         self.places.insert(index, place);
+        self.inserted += 1;
 
         if self.places.len() > self.capacity {
             self.floor = self.position_after(&self.places[0]);
@@ -139,12 +147,8 @@ impl RecentRows {
 
     /// Whether a row has to be sent, after [`Self::find_late`].
     pub fn is_late(&self, row: &PastRow) -> bool {
-        !self.contains(row) && self.may_be_late(&row.place)
-    }
-
-    /// A digest of all columns changes with any of them. So a new one is a new row only if its timestamp has gained one.
-    fn may_be_late(&self, place: &Place) -> bool {
-        self.is_keyed || self.grown.contains(&place.timestamp)
+        let was_found = || self.late.contains(&row.place) || self.late.contains(&row.place.whole_timestamp());
+        !self.contains(row) && (self.is_keyed || was_found())
     }
 
     /// Whether a row was sent.
@@ -178,6 +182,38 @@ impl RecentRows {
         }
 
         let start = Instant::now();
+        let (mut remaining, unknown) = self.compare(past, connection).await?;
+        let pause = start.elapsed() * PAUSE_FACTOR;
+
+        let late = if self.is_keyed {
+            unknown
+        } else {
+            let changes = Changes::new(&self.places, &remaining);
+            let mut steady = BTreeSet::new();
+            // If no place of the last comparison remains, all rows have a column such as `CURRENT_DATE`.
+            if remaining.len() > self.inserted && unknown.iter().any(|place| changes.may_explain(place)) {
+                sleep(CLOCK_TICK).await;
+                steady.extend(self.compare(past, connection).await?.1);
+            }
+
+            let (late, changed) = changes.divide(unknown, &steady)?;
+            remaining.extend(changed);
+            late
+        };
+
+        // A row that was deleted or has moved on must not count for a late one after a restart.
+        remaining.sort();
+        self.places = remaining.into();
+        self.inserted = 0;
+        self.next_comparison = Instant::now() + pause;
+
+        let first = late.first().cloned().map(|place| Position { place, rows_read: Some(0) });
+        self.late = late.into_iter().collect();
+        Ok(first.map(|first| if self.is_keyed { first } else { first.before_timestamp() }))
+    }
+
+    /// The places of the input's rows: those that were sent, and the others.
+    async fn compare(&self, past: Past<'_>, connection: &mut Connection) -> Result<(Vec<Place>, Vec<Place>)> {
         let mut rows = past.read(&self.floor, &[], connection).await?;
         let mut remaining = Vec::with_capacity(self.places.len());
         let mut unknown = Vec::new();
@@ -188,23 +224,7 @@ impl RecentRows {
                 unknown.push(row.place);
             }
         }
-
-        self.grown = grown_timestamps(&self.places, remaining.iter().chain(&unknown));
-        let (late, changed): (Vec<_>, Vec<_>) = unknown.into_iter().partition(|place| self.may_be_late(place));
-        let first_late = late.into_iter().next().map(|mut place| {
-            // The next query may give that row a lower digest.
-            if let Some((_, digest)) = place.digest.as_mut().filter(|_| !self.is_keyed) {
-                digest.clear();
-            }
-            Position { place, rows_read: Some(0) }
-        });
-        remaining.extend(changed);
-
-        // A row that was deleted or has moved on must not count for a late one after a restart.
-        remaining.sort();
-        self.places = remaining.into();
-        self.next_comparison = Instant::now() + start.elapsed() * PAUSE_FACTOR;
-        Ok(first_late)
+        Ok((remaining, unknown))
     }
 
     /// Takes the places of the sections that have not grown.
@@ -270,18 +290,6 @@ impl PastRows<'_> {
         }
         Ok(None)
     }
-}
-
-/// The timestamps that have more places now than before.
-fn grown_timestamps<'a>(before: &VecDeque<Place>, now: impl Iterator<Item = &'a Place>) -> BTreeSet<Option<i64>> {
-    let mut gains = BTreeMap::<_, i64>::new();
-    for place in now {
-        *gains.entry(place.timestamp).or_default() += 1;
-    }
-    for place in before {
-        *gains.entry(place.timestamp).or_default() -= 1;
-    }
-    gains.into_iter().filter(|(_, gain)| *gain > 0).map(|(timestamp, _)| timestamp).collect()
 }
 
 #[cfg(test)]
