@@ -24,7 +24,7 @@ pub use self::call::Call;
 pub use self::context::Location;
 pub use self::error::{ErrorCode, RegistryError};
 pub use self::references::{Closure, Resolver};
-pub use self::rules::RulesCheck;
+pub use self::rules::{RuleSets, RulesCheck};
 pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version, encryption_refusal};
 use crate::framing::SchemaRef;
 

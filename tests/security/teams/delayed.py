@@ -32,9 +32,10 @@ def running_writers_stop_at_new_encryption_rules(platform, team):
     rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
     for topic in (queried, copied):
         wait_for(f"a record in {topic}", lambda topic=topic: team.private in after_an_order(records, topic), interval=1)
-        latest = ok(user.http(platform.broker, f"GET /subjects/{topic}-value/versions/latest"))
-        version = {"schema": latest["schema"], "ruleSet": {"domainRules": [rule]}}
-        ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", version))
+
+    rules = {"domainRules": [rule]}
+    ok(user.http(platform.broker, f"POST /subjects/{queried}-value/versions", {"ruleSet": rules}))
+    ok(platform.operator.http(platform.broker, f"PUT /config/{copied}-value", {"overrideRuleSet": rules}))
 
     def have_stopped():
         states = [user.sql("SHOW QUERIES"), user.http(platform.connect, f"GET /connectors/{copied}/status")]

@@ -221,6 +221,27 @@ def writers_refuse_encryption_rules(platform, own, other):
     assert succeed(user, f"consume {topic} --from-beginning --exit-at-end").strip() == ""
 
 
+def writers_refuse_the_encryption_rules_of_a_configuration(platform, own, other):
+    """They wrote clear text until the subject had a new version."""
+    user = own.owner
+    topic = f"{own.name}-overridden"
+    schema = {"type": "record", "name": "Card", "fields": [{"name": "ITEM", "type": "string"}]}
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
+    succeed(user, f"topic create {topic} --partitions 1")
+    ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", {"schema": json.dumps(schema)}))
+    ok(platform.operator.http(platform.broker, f"PUT /config/{topic}-value", {"overrideRuleSet": {"domainRules": [rule]}}))
+
+    produced = platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n', check=False)
+    assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
+
+    record = {"value": {"schema_version": 1, "data": {"ITEM": "b"}}}
+    assert ENCRYPTION_RULES in user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record).text
+
+    ok(user.sql(f"CREATE STREAM {own.name}_overridden WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='AVRO')"))
+    assert ENCRYPTION_RULES in user.sql(f"INSERT INTO {own.name}_overridden VALUES ('c')").text
+    assert succeed(user, f"consume {topic} --from-beginning --exit-at-end").strip() == ""
+
+
 def the_jobs_of_a_deleted_user_are_suspended(platform, own, other):
     """They ran for as long as its ACLs existed."""
     user = own.member()
@@ -331,6 +352,7 @@ REGRESSIONS = [
     scrapers_get_the_series_of_all_queries,
     a_failed_sink_has_no_lag_of_zero,
     writers_refuse_encryption_rules,
+    writers_refuse_the_encryption_rules_of_a_configuration,
     the_jobs_of_a_deleted_user_are_suspended,
     an_owners_connector_reaches_only_listed_hosts,
     a_denied_address_is_denied_by_every_service,

@@ -5,7 +5,9 @@ use highwater_http::{Method, Response};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Definition, Location, Registered, RegistryError, SubjectVersion, Usage, Version, context, normalizing};
+use super::{
+    Definition, Location, Registered, RegistryError, RuleSets, SubjectVersion, Usage, Version, context, normalizing,
+};
 use crate::framing::SchemaRef;
 
 /// A request whose response is an `R`.
@@ -88,6 +90,23 @@ impl Call<Registered> {
     pub fn register(subject: &str, schema: &Definition, normalize: bool) -> Self {
         let target = format!("/subjects/{}/versions{}", encode(subject), normalizing('?', normalize));
         Self::new(Method::Post, &target, Some(json!(schema)))
+    }
+}
+
+impl Call<RuleSets> {
+    /// The rules of a subject's latest version; none if it has no version.
+    pub fn latest_rules(subject: &str) -> Self {
+        let target = format!("/subjects/{}/versions/latest", encode(subject));
+        let recover = |error: &RegistryError| (error.code()?.status() == 404).then(RuleSets::default);
+        Self { recover, ..Self::new(Method::Get, &target, None) }
+    }
+
+    /// The rules in the configuration of a subject, whose [`latest`](Self::latest_rules) are known.
+    pub fn configured_rules(subject: &str, latest: &RuleSets) -> Self {
+        let target = format!("/config/{}?defaultToGlobal=true", encode(latest.subject.as_deref().unwrap_or(subject)));
+        // Other registries have a separate permission for configurations, which writers need not have.
+        let recover = |error: &RegistryError| matches!(error.code()?.status(), 401 | 403 | 404).then(RuleSets::default);
+        Self { recover, ..Self::new(Method::Get, &target, None) }
     }
 }
 

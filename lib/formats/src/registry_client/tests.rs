@@ -125,3 +125,22 @@ fn only_an_enabled_rule_of_encryption_counts() {
         assert_eq!(version.definition.has_encryption_rules, expected, "{rule_set}");
     }
 }
+
+#[test]
+fn the_rules_of_a_configuration_count_before_a_version_has_them() {
+    let rule_set = |is_disabled| json!({"domainRules": [{"name": "hide", "type": "ENCRYPT", "disabled": is_disabled}]});
+    for (own, key, is_disabled, expected) in [
+        (json!(null), "overrideRuleSet", false, true),
+        (json!(null), "overrideRuleSet", true, false),
+        (json!(null), "defaultRuleSet", false, true),
+        (rule_set(true), "overrideRuleSet", false, true),
+        (rule_set(true), "defaultRuleSet", false, false),
+    ] {
+        let client = client(|target| match target {
+            "/subjects/alias/versions/latest" => (200, json!({"subject": "s", "ruleSet": own})),
+            "/config/s?defaultToGlobal=true" => (200, json!({key: rule_set(is_disabled)})),
+            other => panic!("{other}"),
+        });
+        assert_eq!(client.has_encryption_rules("alias"), Ok(expected), "{own} {key}");
+    }
+}

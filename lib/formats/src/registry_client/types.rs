@@ -6,6 +6,7 @@ use std::str::FromStr;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::rules::{is_encryption, rules};
 use crate::SchemaType;
 
 /// A schema as a registry stores it.
@@ -132,9 +133,7 @@ pub fn encryption_refusal(subject: &str) -> String {
 
 fn asks_for_encryption<'de, D: Deserializer<'de>>(rule_set: D) -> Result<bool, D::Error> {
     let rule_set = serde_json::Value::deserialize(rule_set)?;
-    let mut rules = ["domainRules", "encodingRules"].into_iter().filter_map(|list| rule_set[list].as_array()).flatten();
-    Ok(rules
-        .any(|rule| rule["disabled"] != true && rule["type"].as_str().is_some_and(|kind| kind.starts_with("ENCRYPT"))))
+    Ok(rules(&rule_set).any(is_encryption))
 }
 
 fn write_type<S: Serializer>(schema_type: &SchemaType, serializer: S) -> Result<S::Ok, S::Error> {

@@ -155,7 +155,7 @@ impl RegistryConverter {
             None => self.writer(topic, &schema).await?,
         };
 
-        let response = self.latest_has_rules(topic, &schema, is_new).await;
+        let response = self.subject_has_rules(topic, &schema, is_new).await;
         self.check_rules(topic, writer.rules_check.conclude(writer.created.elapsed(), response)?)?;
         let written = writer.write(&data.value);
 
@@ -228,13 +228,11 @@ impl RegistryConverter {
         })
     }
 
-    /// Whether the latest version of a record's subject has encryption rules that would stop this converter.
-    async fn latest_has_rules(&mut self, topic: &str, schema: &Arc<Schema>, is_new_writer: bool) -> Result<bool> {
+    /// Whether a record's subject has encryption rules that would stop this converter.
+    async fn subject_has_rules(&mut self, topic: &str, schema: &Arc<Schema>, is_new_writer: bool) -> Result<bool> {
         let subject = match self.choice {
             _ if !self.rejects_encryption_rules => return Ok(false),
             Choice::Trial => return Ok(false),
-            // Its writer has just read that version.
-            Choice::Latest { .. } if is_new_writer => return Ok(false),
             Choice::Id(_) => self.topic_subject(topic),
             Choice::Register { .. } | Choice::LookUp { .. } | Choice::Latest { .. } => self.subject(topic, schema)?,
         };

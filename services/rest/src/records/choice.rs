@@ -32,12 +32,10 @@ pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choi
     };
 
     // An earlier version, or another subject's, may have the same fields without the rules.
-    if choice.text.is_some() || choice.id.is_some() || choice.version.is_some() {
-        search.check_latest_rules(&schema.subject).await?;
-    }
+    search.check_subject_rules(&schema.subject).await?;
     let own_subject = format!("{topic}-{part}");
     if own_subject != schema.subject {
-        search.check_latest_rules(&own_subject).await?;
+        search.check_subject_rules(&own_subject).await?;
     }
 
     if let Some(wanted) = choice.kind.filter(|&wanted| wanted != schema.kind) {
@@ -122,12 +120,10 @@ impl Search<'_> {
         Ok((ChosenSchema { kind: definition.schema_type, subject, id, version }, self.load(definition).await?))
     }
 
-    async fn check_latest_rules(&self, subject: &str) -> Result<(), Failure> {
-        match self.registry.send(Call::version(subject, Version::Latest, false)).await {
-            Ok(latest) => check_rules(subject, latest.definition.has_encryption_rules),
-            Err(error) if error.code().is_some_and(|code| code.status() == 404) => Ok(()),
-            Err(error) => Err(self.failure(&error)),
-        }
+    async fn check_subject_rules(&self, subject: &str) -> Result<(), Failure> {
+        let latest = self.send(Call::latest_rules(subject)).await?;
+        let configured = self.send(Call::configured_rules(subject, &latest)).await?;
+        check_rules(subject, latest.ask_for_encryption(&configured))
     }
 
     async fn send<R: DeserializeOwned>(&self, call: Call<R>) -> Result<R, Failure> {

@@ -16,7 +16,7 @@ use highwater_connect_net::{Authorization, Grant};
 use highwater_formats::CLOSURE_BYTES_MAX;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{
-    Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver, Version,
+    Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver, RuleSets,
 };
 use highwater_http::Method;
 use serde::de::DeserializeOwned;
@@ -72,12 +72,17 @@ impl Registry {
         call.read(&response).map_err(|error| classify(head.status, &error))
     }
 
-    /// Whether a subject's latest version has encryption rules. A topic need not have a subject that may be read.
+    /// Whether a subject has encryption rules.
     pub(super) async fn has_encryption_rules(&mut self, subject: &str) -> Result<bool> {
-        match self.send(&Call::version(subject, Version::Latest, false)).await {
-            Ok(latest) => Ok(latest.definition.has_encryption_rules),
-            Err(error) if error.kind == ErrorKind::Unavailable => Err(error),
-            Err(_) => Ok(false),
+        let latest = self.rules(&Call::latest_rules(subject)).await?;
+        Ok(latest.ask_for_encryption(&self.rules(&Call::configured_rules(subject, &latest)).await?))
+    }
+
+    /// A topic need not have a subject that may be read.
+    async fn rules(&mut self, call: &Call<RuleSets>) -> Result<RuleSets> {
+        match self.send(call).await {
+            Err(error) if error.kind != ErrorKind::Unavailable => Ok(RuleSets::default()),
+            outcome => outcome,
         }
     }
 
