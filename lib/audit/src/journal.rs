@@ -72,11 +72,16 @@ impl Journal {
         }
     }
 
-    /// A journal with a topic and a store. It queues the records that the store `has`, given with their ids.
+    /// A journal with a topic and a store. It takes up the records that the store `has`, given with their ids.
     pub fn with_store(log: Logger, store: Box<dyn Store>, has: Vec<(u64, Record)>) -> Self {
         let mut journal = Self { store: Some(store), ..Self::new(log, true) };
-        for (id, record) in has {
-            journal.push(Record { stored: Some(id), ..record });
+        for (id, mut record) in has {
+            record.stored = Some(id);
+            match record.attempt.take() {
+                // Its program could not report the outcome while this one was down.
+                Some(attempt) => _ = journal.attempts.insert(attempt, (0, record)),
+                None => journal.push(record),
+            }
         }
         journal
     }
@@ -107,8 +112,9 @@ impl Journal {
         // A request whose response is lost comes again.
         self.end_attempt(id);
         record.shorten();
-        record.stored = self.store.as_mut().map(|store| store.add(&record));
-        self.attempts.insert(id, (self.period, record));
+        record.attempt = Some(id);
+        let stored = self.store.as_mut().map(|store| store.add(&record));
+        self.attempts.insert(id, (self.period, Record { attempt: None, stored, ..record }));
     }
 
     /// Drops an attempt whose outcome has been recorded.
@@ -131,6 +137,7 @@ impl Journal {
 
     /// Queues a record that has been summed and logged already, as by another program.
     pub fn queue(&mut self, mut record: Record) {
+        record.attempt = None;
         record.shorten();
         record.stored = self.store.as_mut().filter(|_| !record.outcome.is_rejection()).map(|store| store.add(&record));
         self.push(record);

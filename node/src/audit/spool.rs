@@ -275,6 +275,22 @@ mod tests {
     }
 
     #[test]
+    fn an_attempt_can_end_after_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut journal = journal_in(directory.path());
+        journal.begin_attempt(1, record("ended", Outcome::Unknown));
+        journal.begin_attempt(2, record("interrupted", Outcome::Unknown));
+
+        let mut restarted = journal_in(directory.path());
+        restarted.end_attempt(1);
+        for _ in 0..10 {
+            restarted.end_period();
+        }
+        let published: Vec<_> = restarted.next_batch().iter().map(Record::to_json).collect();
+        assert_eq!(published, [record("interrupted", Outcome::Unknown).to_json()]);
+    }
+
+    #[test]
     fn a_torn_line_spoils_no_other() {
         let directory = tempfile::tempdir().unwrap();
         let whole = line(4, Some(&record("before", Outcome::Succeeded)));

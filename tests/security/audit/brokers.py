@@ -81,6 +81,13 @@ class AuditedBroker(SaslBroker):
         return [json.loads(line) for line in self.ask(f"audit --json {flags}").split("\n")[:-1]]
 
 
+def replicas(broker):
+    """The replicas of the topic's partitions, if all are the same and in sync."""
+    partitions = json.loads(broker.ask(f"topic describe {TOPIC} --json"))["partitions"]
+    sets = {tuple(sorted(partition[key])) for partition in partitions for key in ("replicas", "isr")}
+    return sets.pop() if len(sets) == 1 else None
+
+
 def string(text):
     return struct.pack(">h", len(text.encode())) + text.encode()
 

@@ -1,19 +1,11 @@
 """The audit topic while its cluster grows, fails and shrinks."""
 
-import json
 import signal
 import struct
 import unittest
 
-from brokers import TOPIC, AuditedBroker, Connection, array, string
+from brokers import AuditedBroker, Connection, array, replicas, string
 from harness import wait_for
-
-
-def replicas(broker):
-    """The replicas of the topic's partitions, if all are the same and in sync."""
-    partitions = json.loads(broker.ask(f"topic describe {TOPIC} --json"))["partitions"]
-    sets = {tuple(sorted(partition[key])) for partition in partitions for key in ("replicas", "isr")}
-    return sets.pop() if len(sets) == 1 else None
 
 
 class ChangingCluster(unittest.TestCase):

@@ -2,6 +2,7 @@
 //!
 //! Delivery is at least once: a batch whose response is lost is sent again.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_audit::{Journal, Record};
@@ -13,7 +14,7 @@ use highwater_program::terminal::sanitize::one_line;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_wire::{ErrorCode, ReportAuditRequest};
 use slog::{Logger, info, warn};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::OpenError;
 use crate::attempts::Attempts;
@@ -22,6 +23,10 @@ use crate::attempts::Attempts;
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long one broker may take before another is tried.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between calls to a lost broker. After its return, it holds its attempts for a minute.
+const WITHDRAWAL_BACKOFF: Duration = Duration::from_secs(10);
+/// For how long a lost broker is awaited, to tell it that its attempts have ended.
+const WITHDRAWAL_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// A service's audit log. Its clones are the same log.
 #[derive(Clone, Debug)]
@@ -36,6 +41,8 @@ struct Submitter {
     keys: Config,
     /// With the broker that has last responded, which holds the attempts in progress.
     session: Option<(Session, Target)>,
+    /// By attempt in progress, the brokers that may hold it.
+    holders: BTreeMap<i64, BTreeSet<BrokerId>>,
     /// The kind of the failure that was last logged, until a submission succeeds.
     logged: Option<std::mem::Discriminant<SubmitError>>,
     log: Logger,
@@ -63,7 +70,7 @@ impl Reporter {
 
         let Some(keys) = keys else { return Self { journal, attempts: None } };
         let attempts = Attempts::default();
-        let submitter = Submitter { keys, session: None, logged: None, log: log.clone() };
+        let submitter = Submitter { keys, session: None, holders: BTreeMap::new(), logged: None, log: log.clone() };
         tokio::task::spawn_local(submitter.run(journal.clone(), attempts.clone()));
         Self { journal, attempts: Some(attempts) }
     }
@@ -126,12 +133,36 @@ impl Submitter {
                 journal.lock().note_dropped(batch.len());
             }
             attempts.acknowledge(&request);
+            self.withdraw_elsewhere(&request.ended);
+        }
+    }
+
+    /// Ends attempts at the brokers that were lost meanwhile, which would record them as unknown after their return.
+    fn withdraw_elsewhere(&mut self, ended: &[i64]) {
+        let responder = self.session.as_ref().map(|(_, target)| target);
+        let mut by_broker = BTreeMap::<_, Vec<_>>::new();
+        for id in ended {
+            let holders = self.holders.remove(id).unwrap_or_default();
+            for holder in holders.into_iter().filter(|holder| responder != Some(&Target::Broker(*holder))) {
+                by_broker.entry(holder).or_default().push(*id);
+            }
+        }
+
+        for (broker, ended) in by_broker {
+            tokio::task::spawn_local(timeout(WITHDRAWAL_TIME_MAX, withdraw(self.keys.clone(), broker, ended)));
+        }
+    }
+
+    fn note_holder(&mut self, target: &Target, request: &ReportAuditRequest) {
+        let Target::Broker(broker) = target else { return };
+        for attempt in &request.begun {
+            self.holders.entry(attempt.id).or_default().insert(*broker);
         }
     }
 
     /// Retries until the brokers accept or reject a batch.
     async fn deliver(&mut self, request: &ReportAuditRequest) -> Result<(), SubmitError> {
-        while let Err(error) = self.submit(request.clone()).await {
+        while let Err(error) = self.submit(request).await {
             let kind = std::mem::discriminant(&error);
             if self.logged.replace(kind) != Some(kind) {
                 warn!(self.log, "{}", one_line(&error.to_string()));
@@ -149,13 +180,15 @@ impl Submitter {
         Ok(())
     }
 
-    async fn submit(&mut self, request: ReportAuditRequest) -> Result<(), SubmitError> {
+    async fn submit(&mut self, request: &ReportAuditRequest) -> Result<(), SubmitError> {
         let (mut session, target) = match self.session.take() {
             Some(open) => open,
-            None => (self.open().await?, Target::Any),
+            None => (open(self.keys.clone()).await?, Target::Any),
         };
 
-        let response = match session.call(target, request).await {
+        // Only the response may get lost.
+        self.note_holder(&target, request);
+        let response = match session.call(target, request.clone()).await {
             Ok(response) => response,
             // A new session may reach a broker that is already upgraded.
             Err(SessionError::Call(CallError::Unsupported(_))) => return Err(SubmitError::Unsupported),
@@ -165,6 +198,7 @@ impl Submitter {
         // The session keeps its other events until they are taken.
         while session.take_event().is_some() {}
         let responder = if response.node_id < 0 { Target::Any } else { Target::Broker(BrokerId(response.node_id)) };
+        self.note_holder(&responder, request);
         self.session = Some((session, responder));
 
         match response.error_code {
@@ -173,11 +207,23 @@ impl Submitter {
             code => Err(SubmitError::Rejected(code)),
         }
     }
+}
 
-    async fn open(&self) -> Result<Session, OpenError> {
-        let keys = self.keys.clone();
-        let (mut config, connector) = tokio::task::spawn_blocking(move || keys.resolve()).await??;
-        config.call_timeout = CALL_TIMEOUT;
-        Ok(Session::with_connector(&config, connector))
+/// Retries until one broker has been told that these attempts have ended.
+async fn withdraw(keys: Config, broker: BrokerId, ended: Vec<i64>) {
+    let request = ReportAuditRequest { records: Vec::new(), begun: Vec::new(), ended };
+    loop {
+        if let Ok(mut session) = open(keys.clone()).await
+            && session.call(Target::Broker(broker), request.clone()).await.is_ok()
+        {
+            return;
+        }
+        sleep(WITHDRAWAL_BACKOFF).await;
     }
+}
+
+async fn open(keys: Config) -> Result<Session, OpenError> {
+    let (mut config, connector) = tokio::task::spawn_blocking(move || keys.resolve()).await??;
+    config.call_timeout = CALL_TIMEOUT;
+    Ok(Session::with_connector(&config, connector))
 }
