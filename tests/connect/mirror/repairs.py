@@ -172,6 +172,7 @@ def a_denial_of_the_notices_stops_only_captured_tables(target: Broker, worker: W
     """The mirror went on with a warning, and its readers kept their extra rows."""
     authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
     with Broker(authorizer, "allow.everyone.if.no.acl.found=true") as source:
+        source.run("topic", "create", NOTICES)
         source.run("acl", "create", "--principal", "other", "--operation", "Read", "--topic", NOTICES)
         producer = Producer({"bootstrap.servers": source.bootstrap})
         producer.produce("plain", b"1")
@@ -190,6 +191,13 @@ def a_denial_of_the_notices_stops_only_captured_tables(target: Broker, worker: W
         worker.call("POST", "/connectors/captured/tasks/0/restart")
         [copy] = wait_for_messages(target.bootstrap, "east.captured", 1)
         assert "__highwater.announced" in dict(copy.headers())
+
+        # The notice may follow the last record, so a task without new records has to stop too.
+        worker.call("PUT", "/connectors/captured/stop")
+        worker.wait_for_tasks("captured", count=0)
+        source.run("acl", "create", "--deny", "--principal", "ANONYMOUS", "--operation", "Read", "--topic", NOTICES)
+        worker.call("PUT", "/connectors/captured/resume")
+        wait_for("another stop", lambda: "FAILED" in str(worker.status("captured")))
 
 
 def a_new_key_epoch_is_copied_after_all_older_records(source: Broker, target: Broker, worker: Worker) -> None:

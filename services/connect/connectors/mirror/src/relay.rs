@@ -8,7 +8,7 @@
 //! * The work is done in *rounds*, while the task waits for records. An outage delays a notice, but no record.
 //! * A denial stops a task that copies a captured table, since its readers would never learn of a repair.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::ops::Range;
 use std::rc::Rc;
@@ -39,7 +39,9 @@ const DENIED_INTERVAL: Duration = Duration::from_secs(60);
 const PARTITIONS_MAX: i32 = 100_000;
 /// The field of the source partition that has the last notice of a topic.
 const PARTITION_FIELD: &str = "repairs_of";
-/// The field of its offset that has the result of [`Translator::sum_rewinds`].
+/// The field of the source partition whose offset says that a topic is a captured table's.
+const CAPTURED_FIELD: &str = "captured";
+/// The field of a notice's offset that has the result of [`Translator::sum_rewinds`].
 const REWINDS_FIELD: &str = "rewinds";
 
 /// The source topics whose partition 0 a task has.
@@ -52,7 +54,10 @@ pub(crate) struct Relay {
     warnings: Warnings,
     /// Why the notices could not be read the last time, or what a round was denied.
     failure: Option<Error>,
-    /// Whether the task has met a record or a notice of a captured table. Other topics have no notices to miss.
+    source_alias: String,
+    /// The topics in which any task has met a record of a captured table.
+    captured: BTreeSet<String>,
+    /// Whether the task has one of those, or a topic with a notice. Other topics have no notices to miss.
     has_captured: bool,
     outcomes: Vec<Outcome>,
 }
@@ -78,7 +83,7 @@ struct Translator {
 /// What has become of a notice, and the offset that records it.
 pub(crate) struct Outcome {
     pub offset: SourceOffset,
-    /// `None` if it is dropped.
+    /// `None` if it is dropped, or the offset only marks a topic as captured.
     pub notice: Option<NoticeRecord>,
 }
 
@@ -98,7 +103,10 @@ impl Relay {
         }
 
         let naming = Naming::new(config);
-        let settled = offsets.iter().filter(|(partition, _)| Self::owns(partition));
+        let source_alias = naming.source.to_string();
+        let settled = offsets.iter().filter(|(partition, _)| partition.fields().contains_key(PARTITION_FIELD));
+        let captured =
+            offsets.keys().filter_map(|partition| partition.fields().get(CAPTURED_FIELD)?.as_str().map(str::to_owned));
         let mut translator = Box::new(Translator {
             source: Cluster::source(context)?,
             permit,
@@ -120,6 +128,8 @@ impl Relay {
             round: Box::pin(async { translator }),
             topics: Topics::default(),
             warnings: context.warnings.clone(),
+            source_alias,
+            captured: captured.collect(),
             has_captured: false,
             outcomes: Vec::new(),
         }))
@@ -127,23 +137,31 @@ impl Relay {
 
     /// Whether a source partition is one of a relay's.
     pub fn owns(partition: &SourcePartition) -> bool {
-        partition.fields().contains_key(PARTITION_FIELD)
+        [PARTITION_FIELD, CAPTURED_FIELD].iter().any(|field| partition.fields().contains_key(*field))
     }
 
     /// Takes the partitions that the task copies.
     pub fn set_partitions(&mut self, partitions: &BTreeMap<TopicPartition, TopicIds>) {
         let first = partitions.iter().filter(|(partition, _)| partition.index.0 == 0);
         self.topics = Rc::new(first.map(|(partition, ids)| (partition.topic.clone(), *ids)).collect());
+        self.has_captured |= partitions.keys().any(|partition| self.captured.contains(&partition.topic));
     }
 
-    pub fn note_records(&mut self, records: &[Record]) {
+    /// Stores that a topic is captured, so that a denial also stops the next task before that has met a record.
+    pub fn note_records(&mut self, topic: &str, records: &[Record]) {
         let is_captured = |record: &Record| {
             record.headers.iter().any(|(key, _)| key == repair::COLUMNS_HEADER || key == repair::ANNOUNCED_HEADER)
         };
-        if !self.has_captured && records.iter().any(is_captured) {
-            self.has_captured = true;
-            self.report_failure();
+        if self.captured.contains(topic) || !records.iter().any(is_captured) {
+            return;
         }
+
+        let partition = SourcePartition::new([("cluster", &*self.source_alias), (CAPTURED_FIELD, topic)]);
+        let offset = Object::from_iter([(CAPTURED_FIELD.to_owned(), json!(true))]);
+        self.outcomes.push(Outcome { offset: SourceOffset { partition, offset: Some(offset) }, notice: None });
+        self.captured.insert(topic.to_owned());
+        self.has_captured = true;
+        self.report_failure();
     }
 
     /// Fails if the readers of a captured table would miss its repairs.

@@ -329,7 +329,7 @@ impl SourceTask {
                     copied.epoch = self.consumer.position_epoch(&partition).or(copied.epoch);
                 }
                 if let Some(relay) = &mut self.relay {
-                    relay.note_records(&records);
+                    relay.note_records(&partition.topic, &records);
                 }
                 self.queue_or_hold(partition, records);
             }
