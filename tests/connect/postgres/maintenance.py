@@ -106,13 +106,14 @@ def an_unrecognized_copy_stops_the_task(it: Capture) -> None:
     keys = {"column.exclude.list": ".*users.pin", "column.publish.list": "public.brief.pin"}
     it.start(keys)
     it.sql("CREATE TABLE early_2 AS SELECT 1 id, 'shown' pin")
-    it.expect_failure("public.early_2.pin may be a copy of the excluded")
+    it.expect_failure("add public.early.pin to column.publish.list")
 
     # One entry covers the later partitions too.
     keys["column.publish.list"] += ",public.early.pin"
     it.start(keys)
-    it.sql("CREATE TABLE early_3 AS TABLE early_2")
-    for table in "early_2", "early_3":
+    it.sql("CREATE TABLE early_3 (LIKE early_2) PARTITION BY RANGE (id); "
+           "CREATE TABLE y2027m06 PARTITION OF early_3 DEFAULT; INSERT INTO early_3 TABLE early_2")
+    for table in "early_2", "y2027m06":
         wait_for_messages(it.bootstrap, f"db.public.{table}", 1)
     it.expect_warnings("other", set())
 

@@ -47,6 +47,8 @@ pub struct Namesakes {
 pub struct TableColumns<'a> {
     /// `NAMESPACE.TABLE`.
     pub table: String,
+    /// The tables that it is a partition of.
+    pub ancestors: &'a [String],
     /// All of them.
     pub all: Vec<&'a str>,
     /// Those in the values of its records.
@@ -152,13 +154,16 @@ impl Namesakes {
 
         for (column, origin) in self.find(table, excluded) {
             let has_warned = self.known.borrow().accepted.get(&column).copied();
-            if has_warned == Some(true) || is_published(common, &column) {
+            if has_warned == Some(true) || table.is_published(common, &column) {
                 continue;
             }
 
             if has_warned.is_none() && self.known.borrow().is_surveyed {
+                let entry = table.publish_entry(&column);
                 return Err(Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
-                    .with_remedy("If it is, add it to column.exclude.list. Otherwise add it to column.publish.list."));
+                    .with_remedy(format_args!(
+                        "If it is, add it to column.exclude.list. Otherwise add {entry} to column.publish.list."
+                    )));
             }
             self.accept_with_warning(column, &origin);
         }
@@ -195,10 +200,13 @@ impl Namesakes {
 
         for name in table.key.iter().filter(|name| !table.published.contains(name)) {
             let column = format!("{}.{name}", table.table);
-            if !self.known.borrow().accepted.contains_key(&in_key(&column)) && !is_published(common, &column) {
-                return Err(Error::config(format_args!("the keys would have the excluded column {column}")).with_remedy(
-                    "Exclude its table, choose another key with message.key.columns, or add it to column.publish.list.",
-                ));
+            if !self.known.borrow().accepted.contains_key(&in_key(&column)) && !table.is_published(common, &column) {
+                let entry = table.publish_entry(&column);
+                return Err(Error::config(format_args!("the keys would have the excluded column {column}"))
+                    .with_remedy(format_args!(
+                        "Exclude its table, choose another key with message.key.columns, or add {entry} to \
+                         column.publish.list."
+                    )));
             }
         }
         Ok(())
@@ -239,6 +247,23 @@ impl Namesakes {
 
     fn partition(&self, [prefix_field, field]: Fields, column: &str) -> SourcePartition {
         SourcePartition::new([(prefix_field, self.prefix.as_str()), (field, column)])
+    }
+}
+
+impl TableColumns<'_> {
+    /// Whether `column.publish.list` has one of its qualified columns, also under an ancestor's name.
+    fn is_published(&self, common: &Common, column: &str) -> bool {
+        is_published(common, column) || self.inherited(column).any(|inherited| is_published(common, &inherited))
+    }
+
+    /// An entry of that list that also covers the column in later partitions.
+    fn publish_entry(&self, column: &str) -> String {
+        self.inherited(column).min_by_key(String::len).unwrap_or_else(|| without_variant(column))
+    }
+
+    fn inherited(&self, column: &str) -> impl Iterator<Item = String> {
+        let suffix = column.strip_prefix(&self.table).unwrap_or(column);
+        self.ancestors.iter().map(move |ancestor| format!("{ancestor}{suffix}"))
     }
 }
 

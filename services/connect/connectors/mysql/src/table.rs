@@ -197,5 +197,5 @@ fn key_columns(common: &Common, table: &str, definition: &TableDefinition) -> Re
 pub fn column_names<'a>(name: &TableName, definition: &'a TableDefinition) -> TableColumns<'a> {
     let all: Vec<_> = definition.columns.iter().map(|column| column.name.as_str()).collect();
     let key = definition.primary_key().into_iter().map(|index| all[index]).collect();
-    TableColumns { table: name.to_string(), published: all.clone(), key, generated: Vec::new(), all }
+    TableColumns { table: name.to_string(), ancestors: &[], published: all.clone(), key, generated: Vec::new(), all }
 }

@@ -181,6 +181,7 @@ impl Shape {
         let key = self.primary_key.iter().chain(&self.identity).filter_map(|number| self.column(*number));
         TableColumns {
             table: self.qualified_name(),
+            ancestors: &self.ancestors,
             published: all.clone(),
             key: key.map(|column| column.name.as_str()).collect(),
             generated: self.generated(),

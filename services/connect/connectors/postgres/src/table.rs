@@ -168,6 +168,7 @@ impl Table {
         let all: Vec<_> = self.relation.columns.iter().map(|column| column.name.as_str()).collect();
         let columns = TableColumns {
             table: self.name(),
+            ancestors: shape.map_or(&[], |shape| &shape.ancestors),
             published: self.value.iter().map(|column| all[column.index]).collect(),
             key: self.key.iter().map(|column| all[column.index]).collect(),
             generated: shape.map(Shape::generated).unwrap_or_default(),
