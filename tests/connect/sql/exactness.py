@@ -149,8 +149,8 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
         it.source("unseen", keys)
         it.read_until("unseen", "first")
 
-        # These rows have no key, and another value at each poll.
-        query = {"query": "SELECT note, at, CURRENT_TIMESTAMP(6) AS loaded FROM unseen", "topic.prefix": "stamped"}
+        # These rows have no key.
+        query = {"query": "SELECT note, at FROM unseen", "topic.prefix": "stamped"}
         it.source("stamped", {key: value for key, value in keys.items() if key != "table.whitelist"} | query)
         it.read_until("stamped", "first")
 
@@ -180,31 +180,59 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
         expect_notes(it, "unseen", ["first", "prompt", "late", "next", "last"])
 
 
-def a_late_row_without_a_key_is_sent_once_or_stops_the_task(it: Setting) -> None:
-    """A neighbour that had moved on hid it, and a volatile column repeated all rows of its timestamp."""
+def a_late_row_without_a_key_is_sent_once(it: Setting) -> None:
+    """A neighbour that had moved on hid it. So did one that was deleted long before a restart."""
     if it.is_postgres:
         return
     it.create_events("crowded")
     it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
-    it.sql("INSERT INTO crowded (note, at) VALUES ('stays', '2020-01-01'), ('leaves', '2020-01-01')")
-    keys = {"mode": "timestamp", "timestamp.column.name": "at", "connection.user": "plain"}
-    for name, columns in (("steady", "note, at"), ("ticking", "note, at, CURRENT_TIMESTAMP(6) AS loaded")):
-        it.source(name, keys | {"query": f"SELECT {columns} FROM crowded", "topic.prefix": name})
-        it.read_until(name, "leaves")
+    it.sql("INSERT INTO crowded (note, at) VALUES ('first', '2020-01-01')")
+    it.source("crowded", {"mode": "timestamp", "timestamp.column.name": "at", "connection.user": "plain",
+                          "query": "SELECT note, at FROM crowded", "topic.prefix": "crowded"})
+    it.read_until("crowded", "first")
     it.sql("INSERT INTO crowded (note) VALUES ('prompt')")
-    for name in "steady", "ticking":
-        it.read_until(name, "prompt")
+    it.read_until("crowded", "prompt")
+    it.sql("REPLACE INTO crowded SELECT id, 'late', at FROM crowded WHERE note = 'first'")
+    expect_notes(it, "crowded", ["first", "prompt", "late"])
 
-    it.sql("INSERT INTO crowded (note, at) VALUES ('late', '2020-01-01')")
-    it.read_until("steady", "late")
-    wait_for("a stop", lambda: "has committed late" in str(it.worker.call("GET", "/connectors/ticking/status")))
-    assert sorted(row["note"] for row in it.read("ticking")) == ["leaves", "prompt", "stays"]
-    it.worker.call("POST", "/connectors/ticking/tasks/0/restart")
-    it.read_until("ticking", "late")
+    def offsets():
+        return it.worker.call("GET", "/connectors/crowded/offsets")
 
-    it.sql("REPLACE INTO crowded SELECT id, 'hidden', at FROM crowded WHERE note = 'leaves'")
-    it.read_until("steady", "hidden")
-    assert sorted(row["note"] for row in it.read("steady")) == ["hidden", "late", "leaves", "prompt", "stays"]
+    earlier = offsets()
+    it.sql("DELETE FROM crowded WHERE note = 'late'")
+    wait_for("an offset without that row", lambda: offsets() != earlier)
+    it.worker.call("PUT", "/connectors/crowded/stop")
+    it.worker.wait_for_tasks("crowded", count=0)
+    it.sql("INSERT INTO crowded (note, at) VALUES ('later', '2020-01-01')")
+    it.worker.call("PUT", "/connectors/crowded/resume")
+    it.read_until("crowded", "later")
+
+
+def volatile_rows_without_a_key_stop_where_transactions_are_hidden(it: Setting) -> None:
+    """A late row repeated its neighbours, or was taken for one of them and lost."""
+    if it.is_postgres:
+        return
+    it.create_events("ticking")
+    it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+    it.sql("INSERT INTO ticking (note, at) VALUES ('first', '2020-01-01')")
+    it.sql("CREATE VIEW ticks AS SELECT id, note, at, NOW() AS loaded FROM ticking")
+    keys = {"mode": "timestamp", "timestamp.column.name": "at", "connection.user": "plain"}
+
+    for name, query, notes in (("aged", "SELECT *, DATEDIFF(NOW(), at) AS days FROM ticking", []),
+                               ("viewed", "SELECT * FROM ticks", ["first"])):
+        it.source(name, keys | {"query": query, "topic.prefix": name})
+        for _ in range(2):
+            wait_for("a stop", lambda name=name: "change with the time" in str(it.worker.status(name)))
+            it.worker.call("POST", f"/connectors/{name}/tasks/0/restart")
+        expect_notes(it, name, notes)
+
+    it.sql("INSERT INTO ticking (note) VALUES ('next')")
+    counted = {"mode": "timestamp+incrementing", "incrementing.column.name": "id", "query": "SELECT * FROM ticks"}
+    it.source("aged", keys | counted | {"topic.prefix": "aged"})
+    expect_notes(it, "aged", ["first", "next"])
+    expect_notes(it, "viewed", ["first"])
+    it.source("viewed", keys | it.login | {"query": "SELECT * FROM ticks", "topic.prefix": "viewed"})
+    expect_notes(it, "viewed", ["first", "next"])
 
 
 def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
@@ -212,9 +240,6 @@ def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
     it.create_events("noisy")
     keys = {"mode": "timestamp", "timestamp.column.name": "at", "batch.max.rows": 2,
             "query": "SELECT note, at, CURRENT_TIMESTAMP(6) AS loaded FROM noisy"}
-    if not it.is_postgres:
-        it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
-        keys["connection.user"] = "plain"
     it.source("noisy", keys | {"topic.prefix": "noisy"})
 
     notes = []
@@ -230,6 +255,9 @@ def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
     assert sorted(row["note"] for row in it.read("noisy")) == sorted([*notes, "last"])
 
     # A limit had cut these rows off from their equals.
+    if not it.is_postgres:
+        it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+        keys["connection.user"] = "plain"
     limited = {"query": "SELECT LEFT(note, 1) AS note, at FROM noisy", "query.suffix": "LIMIT 7"}
     counted = {"query": "SELECT LEFT(note, 1) AS note, CASE WHEN note = 'last' THEN 2 ELSE 1 END AS turn FROM noisy",
                "mode": "incrementing", "incrementing.column.name": "turn"}
@@ -312,4 +340,5 @@ CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropp
           a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
           a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late,
           a_timestamp_that_has_changed_since_its_offset_stops_the_task,
-          a_late_row_without_a_key_is_sent_once_or_stops_the_task]
+          a_late_row_without_a_key_is_sent_once,
+          volatile_rows_without_a_key_stop_where_transactions_are_hidden]

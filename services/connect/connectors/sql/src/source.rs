@@ -1,6 +1,5 @@
 //! The source, which polls tables or a query.
 
-mod changes;
 mod cursor;
 mod decode;
 mod horizon;
@@ -10,6 +9,7 @@ mod recent;
 mod settings;
 mod tables;
 mod uncommitted;
+mod volatile;
 mod zone;
 
 use std::time::Duration;

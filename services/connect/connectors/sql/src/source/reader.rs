@@ -25,6 +25,7 @@ use super::recent::{Past, RecentRows};
 use super::settings::Settings;
 use super::tables;
 use super::uncommitted::{self, WrittenPlaces};
+use super::volatile;
 use super::zone::LocalColumn;
 use crate::database::{Connection, Purpose, Row, Rows};
 use crate::dialect::TableName;
@@ -154,7 +155,11 @@ impl Reader {
         }
 
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
-            let late = input.read_late(&scan, &mut self.connection, &self.settings, &self.batches).await;
+            // A last look on a server that hides nothing any more goes by the numbers of rows.
+            let may_be_volatile =
+                self.has_late_rows && self.settings.reads_derived_rows && scan.order.digests_whole_rows();
+            let late =
+                input.read_late(&scan, may_be_volatile, &mut self.connection, &self.settings, &self.batches).await;
             late.map_err(|error| input.locate(error, &self.settings))?;
             if !self.has_late_rows {
                 input.recent = None;
@@ -315,19 +320,32 @@ impl Input {
     async fn read_late(
         &mut self,
         Scan { decoder, order, .. }: &Scan,
+        may_be_volatile: bool,
         connection: &mut Connection,
         settings: &Settings,
         batches: &Sender<SourceBatch>,
     ) -> Result<()> {
+        let earlier = self.offsets(settings);
         let Some(recent) = &mut self.recent else { return Ok(()) };
+        if let Some(query) = settings.query.as_ref().filter(|_| may_be_volatile) {
+            volatile::check_query(query)?;
+        }
+
         let past = Past { relation: &self.relation, order, position: &self.position };
-        let Some(start) = recent.find_late(past, connection).await? else { return Ok(()) };
+        let Some(start) = recent.find_late(past, may_be_volatile, connection).await? else {
+            // The offset must no longer count the rows that are gone, or they would hide late ones after a restart.
+            let offsets = self.offsets(settings);
+            if offsets != earlier {
+                send(batches, SourceBatch { offsets, ..SourceBatch::default() }).await;
+            }
+            return Ok(());
+        };
 
         let mut rows = past.read(&start, &decoder.columns, connection).await?;
         let mut batch = SourceBatch::default();
         let mut bytes = 0;
         while let Some(found) = rows.next().await? {
-            let Some(recent) = self.recent.as_mut().filter(|recent| recent.is_late(&found)) else { continue };
+            let Some(recent) = self.recent.as_mut().filter(|recent| !recent.contains(&found)) else { continue };
             recent.insert(found.place);
             bytes += decoder.size(&found.row);
             self.add_record(&found.row, decoder, settings, &mut batch);

@@ -8,15 +8,15 @@
 //!
 //! A place is a row's sort key, and a position is the place up to which rows are read.
 
-use std::collections::{BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::collections::VecDeque;
+use std::time::Instant;
 
 use highwater_connect_api::{Error, Object, Result};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::changes::Changes;
 use super::cursor::{Order, Place, Position};
+use super::volatile::{self, CLOCK_TICK};
 use crate::database::{Column, Connection, Row, Rows};
 
 /// The most places of a task. Its tables share them equally.
@@ -27,8 +27,6 @@ const PLACES_MIN: usize = 1000;
 const SECTION_DISTANCES: [usize; 4] = [10_000, 1000, 100, 10];
 /// The pause after a comparison, as a multiple of its duration.
 const PAUSE_FACTOR: u32 = 9;
-/// After this long, `NOW()` has another value.
-const CLOCK_TICK: Duration = Duration::from_millis(1100);
 const OFFSET_FIELD: &str = "recent_rows";
 
 /// The last rows that were sent from one input.
@@ -40,10 +38,6 @@ pub struct RecentRows {
     capacity: usize,
     /// Whether a row's place stays when its other columns change.
     is_keyed: bool,
-    /// How many places are newer than the last comparison.
-    inserted: usize,
-    /// The late places that it has found. One may stand for a whole timestamp.
-    late: BTreeSet<Place>,
     /// Stands for the places until they are read from the table again.
     stored: Option<Vec<Section>>,
     next_comparison: Instant,
@@ -87,8 +81,6 @@ impl RecentRows {
             places: VecDeque::new(),
             capacity: (PLACES_MAX / inputs).max(PLACES_MIN),
             is_keyed: true,
-            inserted: 0,
-            late: BTreeSet::new(),
             stored: None,
             next_comparison: Instant::now(),
         }
@@ -132,7 +124,6 @@ impl RecentRows {
         }
         let index = self.places.partition_point(|other| *other <= place);
         self.places.insert(index, place);
-        self.inserted += 1;
 
         if self.places.len() > self.capacity {
             self.floor = self.position_after(&self.places[0]);
@@ -145,14 +136,8 @@ impl RecentRows {
         Position { place: if self.is_keyed { place.clone() } else { place.whole_timestamp() }, rows_read: None }
     }
 
-    /// Whether a row has to be sent, after [`Self::find_late`].
-    pub fn is_late(&self, row: &PastRow) -> bool {
-        let was_found = || self.late.contains(&row.place) || self.late.contains(&row.place.whole_timestamp());
-        !self.contains(row) && (self.is_keyed || was_found())
-    }
-
     /// Whether a row was sent.
-    fn contains(&self, row: &PastRow) -> bool {
+    pub fn contains(&self, row: &PastRow) -> bool {
         let first = self.places.partition_point(|other| *other < row.place);
         self.places.get(first + row.rank) == Some(&row.place)
     }
@@ -173,43 +158,35 @@ impl RecentRows {
     }
 
     /// Compares the places with the input's if that is due. Returns the position before the first row that was not sent.
-    pub async fn find_late(&mut self, past: Past<'_>, connection: &mut Connection) -> Result<Option<Position>> {
+    pub async fn find_late(
+        &mut self,
+        past: Past<'_>,
+        may_be_volatile: bool,
+        connection: &mut Connection,
+    ) -> Result<Option<Position>> {
         self.is_keyed = past.order.is_keyed();
         if let Some(sections) = self.stored.take() {
-            self.restore(&sections, past.read(&self.floor, &[], connection).await?).await?;
+            let grown = self.restore(&sections, past.read(&self.floor, &[], connection).await?).await?;
+            if !may_be_volatile {
+                return Ok(grown);
+            }
+            // A task that has stopped at volatile rows must do so again before it reads on.
+            sleep(CLOCK_TICK).await;
         } else if Instant::now() < self.next_comparison || self.floor == *past.position {
             return Ok(None);
         }
 
         let start = Instant::now();
-        let (mut remaining, unknown) = self.compare(past, connection).await?;
-        let pause = start.elapsed() * PAUSE_FACTOR;
-
-        let late = if self.is_keyed {
-            unknown
-        } else {
-            let changes = Changes::new(&self.places, &remaining);
-            let mut steady = BTreeSet::new();
-            // If no place of the last comparison remains, all rows have a column such as `CURRENT_DATE`.
-            if remaining.len() > self.inserted && unknown.iter().any(|place| changes.may_explain(place)) {
-                sleep(CLOCK_TICK).await;
-                steady.extend(self.compare(past, connection).await?.1);
-            }
-
-            let (late, changed) = changes.divide(unknown, &steady)?;
-            remaining.extend(changed);
-            late
-        };
+        let (remaining, late) = self.compare(past, connection).await?;
+        self.next_comparison = Instant::now() + start.elapsed() * PAUSE_FACTOR;
+        if may_be_volatile && !late.is_empty() {
+            sleep(CLOCK_TICK).await;
+            volatile::check_places(&late, &self.compare(past, connection).await?.1)?;
+        }
 
         // A row that was deleted or has moved on must not count for a late one after a restart.
-        remaining.sort();
         self.places = remaining.into();
-        self.inserted = 0;
-        self.next_comparison = Instant::now() + pause;
-
-        let first = late.first().cloned().map(|place| Position { place, rows_read: Some(0) });
-        self.late = late.into_iter().collect();
-        Ok(first.map(|first| if self.is_keyed { first } else { first.before_timestamp() }))
+        Ok(late.into_iter().next().map(|place| Position { place, rows_read: Some(0) }))
     }
 
     /// The places of the input's rows: those that were sent, and the others.
@@ -227,8 +204,8 @@ impl RecentRows {
         Ok((remaining, unknown))
     }
 
-    /// Takes the places of the sections that have not grown.
-    async fn restore(&mut self, sections: &[Section], mut rows: PastRows<'_>) -> Result<()> {
+    /// Takes the places of the sections that have not grown. Returns the position before the first that has.
+    async fn restore(&mut self, sections: &[Section], mut rows: PastRows<'_>) -> Result<Option<Position>> {
         let mut found = vec![Vec::new(); sections.len()];
         while let Some(PastRow { place, .. }) = rows.next().await? {
             if let Some(index) = sections.iter().position(|section| section.end.covers(&place))
@@ -238,11 +215,14 @@ impl RecentRows {
             }
         }
 
+        let grown = found.iter().zip(sections).position(|(places, section)| places.len() > section.rows);
         let intact = found.into_iter().zip(sections).filter(|(places, section)| places.len() <= section.rows);
         for place in intact.flat_map(|(places, _)| places) {
             self.insert(place);
         }
-        Ok(())
+
+        let start = grown.map(|index| &sections[index.saturating_sub(1)].end);
+        Ok(start.map(|start| if self.floor.covers(&start.place) { &self.floor } else { start }.clone()))
     }
 
     fn sections(&self, position: &Position) -> Vec<Section> {
