@@ -33,7 +33,7 @@ impl Attempts {
     /// Announces a change, and waits until a broker holds its record. Returns its id, unless too many wait.
     pub async fn begin(&self, record: Record) -> Option<i64> {
         let id = i64::from_le_bytes(highwater_os::seed().ok()?);
-        let mut record = record.with_detail("the service has crashed, or has not reported the outcome within a minute");
+        let mut record = record.with_detail("this broker has not learnt the outcome, as after a crash of the service");
         record.time_ms = now_ms();
         record.outcome = Outcome::Unknown;
 
