@@ -117,7 +117,10 @@ impl Format {
 
     fn check_rules(&self) -> Result<(), SerdeError> {
         let subject = &self.subject;
-        match self.rules_check.conclude(self.created.elapsed(), self.registry.client.has_encryption_rules(subject)) {
+        match self
+            .rules_check
+            .conclude(self.created.elapsed(), self.registry.client.has_encryption_rules(subject, None))
+        {
             Ok(false) => Ok(()),
             Ok(true) => Err(SerdeError::transient(encryption_refusal(subject))),
             Err(error) => Err(SerdeError::transient(format_args!("cannot get the rules of {subject}: {error}"))),

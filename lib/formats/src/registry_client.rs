@@ -9,6 +9,7 @@ mod context;
 mod error;
 mod references;
 mod rules;
+mod rules_search;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -24,7 +25,8 @@ pub use self::call::Call;
 pub use self::context::Location;
 pub use self::error::{ErrorCode, RegistryError};
 pub use self::references::{Closure, Resolver};
-pub use self::rules::{RuleSets, RulesCheck};
+pub use self::rules::RulesCheck;
+pub use self::rules_search::RulesSearch;
 pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version, encryption_refusal};
 use crate::framing::SchemaRef;
 

@@ -61,7 +61,7 @@ impl Registry for Remote {
 
     fn has_encryption_rules(&self, subject: &str, id: Option<i32>) -> Result<bool, SerdeError> {
         let client = self.0.client();
-        if unless_missing(client.has_encryption_rules(subject), subject)? == Some(true) {
+        if unless_missing(client.has_encryption_rules(subject, id), subject)? == Some(true) {
             return Ok(true);
         }
 

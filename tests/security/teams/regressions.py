@@ -234,6 +234,12 @@ def writers_refuse_the_encryption_rules_of_a_configuration(platform, own, other)
     produced = platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n', check=False)
     assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
 
+    borrower = f"{own.name}-borrower"
+    succeed(user, f"topic create {borrower} --partitions 1")
+    produced = platform.broker.run("produce", borrower, "--value-schema", f"subject:{topic}-value",
+                                   stdin='{"ITEM": "a"}\n', check=False)
+    assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
+
     record = {"value": {"schema_version": 1, "data": {"ITEM": "b"}}}
     assert ENCRYPTION_RULES in user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record).text
 

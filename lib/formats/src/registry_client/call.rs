@@ -5,9 +5,7 @@ use highwater_http::{Method, Response};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{
-    Definition, Location, Registered, RegistryError, RuleSets, SubjectVersion, Usage, Version, context, normalizing,
-};
+use super::{Definition, Location, Registered, RegistryError, SubjectVersion, Usage, Version, context, normalizing};
 use crate::framing::SchemaRef;
 
 /// A request whose response is an `R`.
@@ -27,6 +25,10 @@ impl<R: DeserializeOwned> Call<R> {
     pub(super) fn new(method: Method, target: &str, body: Option<Value>) -> Self {
         let body = body.map(|body| body.to_string().into_bytes());
         Self { method, target: target.to_owned(), body, recover: |_| None }
+    }
+
+    pub(super) fn recovering(self, recover: fn(&RegistryError) -> Option<R>) -> Self {
+        Self { recover, ..self }
     }
 
     /// The result that a response to this request stands for.
@@ -81,7 +83,7 @@ impl Call<Vec<Location>> {
             SchemaRef::Id(id) => format!("/schemas/ids/{id}/versions?subject={}&deleted=true", encode(subject)),
             SchemaRef::Guid(_) => format!("/schemas/guids/{schema}/ids"),
         };
-        Self { recover: context::none_if_unsupported, ..Self::new(Method::Get, &target, None) }
+        Self::new(Method::Get, &target, None).recovering(context::none_if_unsupported)
     }
 }
 
@@ -90,23 +92,6 @@ impl Call<Registered> {
     pub fn register(subject: &str, schema: &Definition, normalize: bool) -> Self {
         let target = format!("/subjects/{}/versions{}", encode(subject), normalizing('?', normalize));
         Self::new(Method::Post, &target, Some(json!(schema)))
-    }
-}
-
-impl Call<RuleSets> {
-    /// The rules of a subject's latest version; none if it has no version.
-    pub fn latest_rules(subject: &str) -> Self {
-        let target = format!("/subjects/{}/versions/latest", encode(subject));
-        let recover = |error: &RegistryError| (error.code()?.status() == 404).then(RuleSets::default);
-        Self { recover, ..Self::new(Method::Get, &target, None) }
-    }
-
-    /// The rules in the configuration of a subject, whose [`latest`](Self::latest_rules) are known.
-    pub fn configured_rules(subject: &str, latest: &RuleSets) -> Self {
-        let target = format!("/config/{}?defaultToGlobal=true", encode(latest.subject.as_deref().unwrap_or(subject)));
-        // Other registries have a separate permission for configurations, which writers need not have.
-        let recover = |error: &RegistryError| matches!(error.code()?.status(), 401 | 403 | 404).then(RuleSets::default);
-        Self { recover, ..Self::new(Method::Get, &target, None) }
     }
 }
 

@@ -3,11 +3,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde_json::Value;
-
-use super::{Call, RegistryClient, RegistryError, Transport};
-
 /// For how long a subject counts as free of encryption rules.
 const LIFETIME_S: u64 = 60;
 
@@ -16,29 +11,6 @@ const LIFETIME_S: u64 = 60;
 pub struct RulesCheck {
     /// An uptime. 0 until a check has passed, and after one has found rules.
     due_after_s: AtomicU64,
-}
-
-/// The rule sets of a subject's latest version, or those of its configuration.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct RuleSets {
-    /// The version's subject, which differs from the requested one if that is an alias.
-    pub(super) subject: Option<String>,
-    #[serde(rename = "ruleSet")]
-    own: Value,
-    #[serde(rename = "defaultRuleSet")]
-    defaults: Value,
-    #[serde(rename = "overrideRuleSet")]
-    overrides: Value,
-}
-
-impl RuleSets {
-    /// Whether this latest version has encryption rules, or the subject's configuration would add some to it.
-    pub fn ask_for_encryption(&self, configured: &Self) -> bool {
-        let stated = || rules(&self.own).chain(rules(&configured.overrides));
-        let defaults = rules(&configured.defaults).filter(|rule| stated().all(|other| other["name"] != rule["name"]));
-        stated().chain(defaults).any(is_encryption)
-    }
 }
 
 impl RulesCheck {
@@ -59,23 +31,6 @@ impl RulesCheck {
         self.due_after_s.store(due_after_s, Ordering::Relaxed);
         Ok(has_rules)
     }
-}
-
-impl<T: Transport> RegistryClient<T> {
-    /// Whether a subject has encryption rules. An earlier version may have the same fields without them.
-    pub fn has_encryption_rules(&self, subject: &str) -> Result<bool, RegistryError> {
-        let latest = self.send(&Call::latest_rules(subject))?;
-        Ok(latest.ask_for_encryption(&self.send(&Call::configured_rules(subject, &latest))?))
-    }
-}
-
-/// The rules of a rule set that apply to writers.
-pub(super) fn rules(rule_set: &Value) -> impl Iterator<Item = &Value> {
-    ["domainRules", "encodingRules"].into_iter().filter_map(|list| rule_set[list].as_array()).flatten()
-}
-
-pub(super) fn is_encryption(rule: &Value) -> bool {
-    rule["disabled"] != true && rule["type"].as_str().is_some_and(|kind| kind.starts_with("ENCRYPT"))
 }
 
 #[cfg(test)]

@@ -139,8 +139,26 @@ fn the_rules_of_a_configuration_count_before_a_version_has_them() {
         let client = client(|target| match target {
             "/subjects/alias/versions/latest" => (200, json!({"subject": "s", "ruleSet": own})),
             "/config/s?defaultToGlobal=true" => (200, json!({key: rule_set(is_disabled)})),
-            other => panic!("{other}"),
+            _ => (200, json!({})),
         });
-        assert_eq!(client.has_encryption_rules("alias"), Ok(expected), "{own} {key}");
+        assert_eq!(client.has_encryption_rules("alias", None), Ok(expected), "{own} {key}");
+    }
+}
+
+#[test]
+fn the_rules_of_an_alias_and_of_a_chosen_schema_count_too() {
+    let client = client(|target| match target {
+        "/subjects/alias/versions/latest" => (200, json!({"subject": "plain"})),
+        "/schemas/ids/1/versions?subject=t" => (200, json!([{"subject": "cards"}])),
+        "/schemas/ids/2/versions?subject=t" => (200, json!([{"subject": "cards"}, {"subject": "t"}])),
+        "/config/alias?defaultToGlobal=true" | "/config/cards?defaultToGlobal=true" => {
+            (200, json!({"overrideRuleSet": {"domainRules": [{"type": "encrypt"}]}}))
+        }
+        _ => (404, json!({"error_code": 40401, "message": "none"})),
+    });
+    for (subject, id, expected) in
+        [("alias", None, true), ("t", None, false), ("t", Some(1), true), ("t", Some(2), false)]
+    {
+        assert_eq!(client.has_encryption_rules(subject, id), Ok(expected), "{subject} {id:?}");
     }
 }

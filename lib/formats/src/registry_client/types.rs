@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::rules::{is_encryption, rules};
+use super::rules_search;
 use crate::SchemaType;
 
 /// A schema as a registry stores it.
@@ -126,14 +126,13 @@ fn avro() -> SchemaType {
 /// Why a writer refuses a schema with encryption rules.
 pub fn encryption_refusal(subject: &str) -> String {
     format!(
-        "the schema of {subject} has encryption rules, which Highwater does not apply. Use a producer that does, or \
-         disable the rules to write clear text"
+        "the schema of {subject} has encryption rules, which Highwater does not apply. Use a producer that does. To \
+         write clear text, disable them in the latest version and in the registry's configuration"
     )
 }
 
 fn asks_for_encryption<'de, D: Deserializer<'de>>(rule_set: D) -> Result<bool, D::Error> {
-    let rule_set = serde_json::Value::deserialize(rule_set)?;
-    Ok(rules(&rule_set).any(is_encryption))
+    Ok(rules_search::asks_for_encryption(&serde_json::Value::deserialize(rule_set)?))
 }
 
 fn write_type<S: Serializer>(schema_type: &SchemaType, serializer: S) -> Result<S::Ok, S::Error> {

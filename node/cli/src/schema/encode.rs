@@ -87,8 +87,8 @@ pub struct RecordEncoder {
     /// Whether a flag has chosen the form of the JSON.
     is_form_explicit: bool,
     has_warned_of_ambiguity: bool,
-    /// The subjects that are written, each with its registry.
-    subjects: Vec<(String, Registry, RulesCheck)>,
+    /// The subjects that are written, each with the id of its schema and its registry.
+    subjects: Vec<(String, i32, Registry, RulesCheck)>,
     created: Instant,
 }
 
@@ -122,7 +122,11 @@ impl RecordEncoder {
                     "warning: readers of {topic} find another schema under the id {id}, unless they use the context of {named}"
                 );
             }
-            subjects.push((subject, registry, RulesCheck::default()));
+
+            if let Source::Subject(named) = source {
+                subjects.push((named.clone(), id, client.registry(&options.registry)?, RulesCheck::default()));
+            }
+            subjects.push((subject, id, registry, RulesCheck::default()));
             framing_encoder(id, &closure, message.as_deref(), form).map(Arc::new)
         };
 
@@ -141,9 +145,9 @@ impl RecordEncoder {
 
     /// Fails if a subject has encryption rules, also new ones.
     pub fn check_rules(&self) -> Result<(), CliError> {
-        for (subject, registry, check) in &self.subjects {
+        for (subject, id, registry, check) in &self.subjects {
             let uptime = self.created.elapsed();
-            if check.is_due(uptime) && check.conclude(uptime, registry.has_encryption_rules(subject))? {
+            if check.is_due(uptime) && check.conclude(uptime, registry.has_encryption_rules(subject, Some(*id)))? {
                 return Err(CliError::Usage(encryption_refusal(subject)));
             }
         }

@@ -230,17 +230,19 @@ impl RegistryConverter {
 
     /// Whether a record's subject has encryption rules that would stop this converter.
     async fn subject_has_rules(&mut self, topic: &str, schema: &Arc<Schema>, is_new_writer: bool) -> Result<bool> {
-        let subject = match self.choice {
+        let (subject, id) = match self.choice {
             _ if !self.rejects_encryption_rules => return Ok(false),
             Choice::Trial => return Ok(false),
-            Choice::Id(_) => self.topic_subject(topic),
-            Choice::Register { .. } | Choice::LookUp { .. } | Choice::Latest { .. } => self.subject(topic, schema)?,
+            Choice::Id(id) => (self.topic_subject(topic), Some(id)),
+            Choice::Register { .. } | Choice::LookUp { .. } | Choice::Latest { .. } => {
+                (self.subject(topic, schema)?, None)
+            }
         };
 
         if is_new_writer {
-            self.registry.has_encryption_rules(&subject).await
+            self.registry.has_encryption_rules(&subject, id).await
         } else {
-            Ok(self.registry.has_gained_encryption_rules(&subject).await)
+            Ok(self.registry.has_gained_encryption_rules(&subject, id).await)
         }
     }
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{
-    Call, Definition, Registered, RegistryError, SubjectVersion, Usage, Version, encryption_refusal,
+    Call, Definition, Registered, RegistryError, RulesSearch, SubjectVersion, Usage, Version, encryption_refusal,
 };
 use highwater_formats::transcoder::Transcoder;
 use highwater_formats::{ParsedSchema, SchemaType};
@@ -31,7 +31,6 @@ pub(super) async fn choose(registry: Registry<'_>, topic: &str, part: Part, choi
         _ => return Err(Failure::new(422, format_args!("Give the {part}'s schema, its id or its version: only one"))),
     };
 
-    // An earlier version, or another subject's, may have the same fields without the rules.
     search.check_subject_rules(&schema.subject).await?;
     let own_subject = format!("{topic}-{part}");
     if own_subject != schema.subject {
@@ -121,9 +120,11 @@ impl Search<'_> {
     }
 
     async fn check_subject_rules(&self, subject: &str) -> Result<(), Failure> {
-        let latest = self.send(Call::latest_rules(subject)).await?;
-        let configured = self.send(Call::configured_rules(subject, &latest)).await?;
-        check_rules(subject, latest.ask_for_encryption(&configured))
+        let mut rules = RulesSearch::new(subject, None);
+        while let Some(call) = rules.next_call() {
+            rules.handle_response(&self.send(call).await?);
+        }
+        check_rules(subject, rules.has_found())
     }
 
     async fn send<R: DeserializeOwned>(&self, call: Call<R>) -> Result<R, Failure> {

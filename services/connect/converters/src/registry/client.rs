@@ -16,7 +16,7 @@ use highwater_connect_net::{Authorization, Grant};
 use highwater_formats::CLOSURE_BYTES_MAX;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{
-    Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver, RuleSets,
+    Call, Closure, Definition, ErrorCode, MEDIA_TYPE, RegistryError, Resolver, RulesSearch,
 };
 use highwater_http::Method;
 use serde::de::DeserializeOwned;
@@ -72,26 +72,24 @@ impl Registry {
         call.read(&response).map_err(|error| classify(head.status, &error))
     }
 
-    /// Whether a subject has encryption rules.
-    pub(super) async fn has_encryption_rules(&mut self, subject: &str) -> Result<bool> {
-        let latest = self.rules(&Call::latest_rules(subject)).await?;
-        Ok(latest.ask_for_encryption(&self.rules(&Call::configured_rules(subject, &latest)).await?))
-    }
-
-    /// A topic need not have a subject that may be read.
-    async fn rules(&mut self, call: &Call<RuleSets>) -> Result<RuleSets> {
-        match self.send(call).await {
-            Err(error) if error.kind != ErrorKind::Unavailable => Ok(RuleSets::default()),
-            outcome => outcome,
+    /// Runs a [`RulesSearch`]. A topic need not have a subject that may be read.
+    pub(super) async fn has_encryption_rules(&mut self, subject: &str, id: Option<i32>) -> Result<bool> {
+        let mut search = RulesSearch::new(subject, id);
+        while let Some(call) = search.next_call() {
+            match self.send(&call).await {
+                Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
+                response => search.handle_response(&response.unwrap_or_default()),
+            }
         }
+        Ok(search.has_found())
     }
 
     /// The same for a writer that has its schema, and that an outage must hardly delay.
-    pub(super) async fn has_gained_encryption_rules(&mut self, subject: &str) -> bool {
+    pub(super) async fn has_gained_encryption_rules(&mut self, subject: &str, id: Option<i32>) -> bool {
         if self.failed_at.is_some_and(|failed_at| failed_at.elapsed() < PAUSE_AFTER_FAILURE) {
             return false;
         }
-        if let Ok(Ok(has_rules)) = tokio::time::timeout(RECHECK_TIMEOUT, self.has_encryption_rules(subject)).await {
+        if let Ok(Ok(has_rules)) = tokio::time::timeout(RECHECK_TIMEOUT, self.has_encryption_rules(subject, id)).await {
             return has_rules;
         }
 
