@@ -186,7 +186,7 @@ impl Submitter {
             None => (open(self.keys.clone()).await?, Target::Any),
         };
 
-        // Only the response may get lost.
+        // The request may arrive although the call fails.
         self.note_holder(&target, request);
         let response = match session.call(target, request.clone()).await {
             Ok(response) => response,
