@@ -17,7 +17,7 @@ use slog::{Logger, info, warn};
 use tokio::time::{sleep, timeout};
 
 use crate::OpenError;
-use crate::attempts::Attempts;
+use crate::attempts::{self, Attempts};
 
 /// The pause after a failed submission.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -211,7 +211,7 @@ impl Submitter {
 
 /// Retries until one broker has been told that these attempts have ended.
 async fn withdraw(keys: Config, broker: BrokerId, ended: Vec<i64>) {
-    let request = ReportAuditRequest { records: Vec::new(), begun: Vec::new(), ended };
+    let request = attempts::withdrawal(ended);
     loop {
         if let Ok(mut session) = open(keys.clone()).await
             && session.call(Target::Broker(broker), request.clone()).await.is_ok()
