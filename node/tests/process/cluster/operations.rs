@@ -97,7 +97,8 @@ fn a_dead_broker_is_reported_and_no_second_one_may_be_stopped() {
     // Without a majority nobody is fenced, so the metadata still lists all three.
     fixture.kill(2);
     fixture.kill(3);
-    let health = operator.json("cluster health --timeout 1", 1).remove(0);
+    // There is no report if even the running broker does not respond within that second.
+    let health = (0..10).find_map(|_| operator.json("cluster health --timeout 1", 1).pop()).unwrap();
     assert_eq!((&health["status"], &health["quorum"]), (&json!("unavailable"), &Value::Null));
     while operator.json("status", 0)[0]["controller_responds"] == true {}
 }
