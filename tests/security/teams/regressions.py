@@ -229,7 +229,8 @@ def writers_refuse_the_encryption_rules_of_a_configuration(platform, own, other)
     rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
     succeed(user, f"topic create {topic} --partitions 1")
     ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", {"schema": json.dumps(schema)}))
-    ok(platform.operator.http(platform.broker, f"PUT /config/{topic}-value", {"overrideRuleSet": {"domainRules": [rule]}}))
+    config = {"overrideRuleSet": {"domainRules": [rule]}}
+    ok(platform.operator.http(platform.broker, f"PUT /config/{topic}-value", config))
 
     produced = platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n', check=False)
     assert produced.returncode != 0 and ENCRYPTION_RULES in produced.stderr, produced
