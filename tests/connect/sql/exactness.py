@@ -181,7 +181,7 @@ def a_row_that_appears_behind_the_offset_is_sent(it: Setting) -> None:
 
 
 def a_late_row_without_a_key_is_sent_once(it: Setting) -> None:
-    """A neighbour that had moved on hid it. So did one that was deleted long before a restart."""
+    """A neighbour that had moved on hid it. So did one that was deleted while the task was down."""
     if it.is_postgres:
         return
     it.create_events("crowded")
@@ -195,17 +195,12 @@ def a_late_row_without_a_key_is_sent_once(it: Setting) -> None:
     it.sql("REPLACE INTO crowded SELECT id, 'late', at FROM crowded WHERE note = 'first'")
     expect_notes(it, "crowded", ["first", "prompt", "late"])
 
-    def offsets():
-        return it.worker.call("GET", "/connectors/crowded/offsets")
-
-    earlier = offsets()
-    it.sql("DELETE FROM crowded WHERE note = 'late'")
-    wait_for("an offset without that row", lambda: offsets() != earlier)
     it.worker.call("PUT", "/connectors/crowded/stop")
     it.worker.wait_for_tasks("crowded", count=0)
+    it.sql("DELETE FROM crowded WHERE note = 'late'")
     it.sql("INSERT INTO crowded (note, at) VALUES ('later', '2020-01-01')")
     it.worker.call("PUT", "/connectors/crowded/resume")
-    it.read_until("crowded", "later")
+    expect_notes(it, "crowded", ["first", "prompt", "late", "later"])
 
 
 def volatile_rows_without_a_key_stop_where_transactions_are_hidden(it: Setting) -> None:
@@ -218,13 +213,12 @@ def volatile_rows_without_a_key_stop_where_transactions_are_hidden(it: Setting) 
     it.sql("CREATE VIEW ticks AS SELECT id, note, at, NOW() AS loaded FROM ticking")
     keys = {"mode": "timestamp", "timestamp.column.name": "at", "connection.user": "plain"}
 
-    for name, query, notes in (("aged", "SELECT *, DATEDIFF(NOW(), at) AS days FROM ticking", []),
-                               ("viewed", "SELECT * FROM ticks", ["first"])):
+    for name, query in ("aged", "SELECT *, NOW(6) AS seen FROM ticking"), ("viewed", "SELECT * FROM ticks"):
         it.source(name, keys | {"query": query, "topic.prefix": name})
         for _ in range(2):
             wait_for("a stop", lambda name=name: "change with the time" in str(it.worker.status(name)))
             it.worker.call("POST", f"/connectors/{name}/tasks/0/restart")
-        expect_notes(it, name, notes)
+        expect_notes(it, name, ["first"])
 
     it.sql("INSERT INTO ticking (note) VALUES ('next')")
     counted = {"mode": "timestamp+incrementing", "incrementing.column.name": "id", "query": "SELECT * FROM ticks"}
@@ -233,6 +227,30 @@ def volatile_rows_without_a_key_stop_where_transactions_are_hidden(it: Setting) 
     expect_notes(it, "viewed", ["first"])
     it.source("viewed", keys | it.login | {"query": "SELECT * FROM ticks", "topic.prefix": "viewed"})
     expect_notes(it, "viewed", ["first", "next"])
+
+
+def a_view_that_changes_slowly_with_the_time_stops(it: Setting) -> None:
+    """Each of its rows was sent again whenever its age had changed. A larger factor stands for the passing of a day."""
+    it.create_events("aging")
+    it.sql("INSERT INTO aging (note, at) VALUES ('first', '2020-01-01')")
+    days = it.either("CURRENT_DATE - at::date", "DATEDIFF(NOW(), at)")
+    it.sql(f"CREATE VIEW ages AS SELECT note, at, ({days}) * 1 AS days FROM aging")
+    keys = {"mode": "timestamp", "timestamp.column.name": "at", "query": "SELECT * FROM ages", "topic.prefix": "ages"}
+
+    with ExitStack() as stack:
+        if it.is_postgres:
+            keys["connection.url"] = stack.enter_context(Standby(it.database)).jdbc
+        else:
+            it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+            keys["connection.user"] = "plain"
+        it.source("ages", keys)
+        it.read_until("ages", "first")
+
+        it.sql(f"CREATE OR REPLACE VIEW ages AS SELECT note, at, ({days}) * 2 AS days FROM aging")
+        for _ in range(2):
+            wait_for("a stop", lambda: "change with the time" in str(it.worker.status("ages")))
+            it.worker.call("POST", "/connectors/ages/tasks/0/restart")
+        expect_notes(it, "ages", ["first"])
 
 
 def a_volatile_column_neither_repeats_nor_skips_a_row(it: Setting) -> None:
@@ -303,7 +321,7 @@ def a_timestamp_that_has_changed_since_its_offset_stops_the_task(it: Setting) ->
 
 
 def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
-    """It shows no transaction of its primary. A row that arrives while the task is down repeats only its neighbours."""
+    """It shows no transaction of its primary. A neighbour that was deleted while the task was down hid a late row."""
     if it.is_postgres:
         return
     with BinlogMariaDb() as primary, BinlogMariaDb() as replica:
@@ -329,10 +347,11 @@ def a_replica_loses_no_row_that_commits_late(it: Setting) -> None:
             it.read_until("applied", "last")
             it.worker.call("PUT", "/connectors/applied/stop")
             it.worker.wait_for_tasks("applied", count=0)
+            primary.sql("DELETE FROM applied WHERE id = 31")
             slow.commit()
         wait_for("replication", lambda: replica.sql("SELECT 1 FROM applied WHERE note = 'later'"))
         it.worker.call("PUT", "/connectors/applied/resume")
-        expect_notes(it, "applied", [*notes, "last", *["old"] * 7, "late", "prompt", "later", "last"])
+        expect_notes(it, "applied", [*notes, "last", "later"])
 
 
 CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropped_only_on_request,
@@ -340,5 +359,5 @@ CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropp
           a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
           a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late,
           a_timestamp_that_has_changed_since_its_offset_stops_the_task,
-          a_late_row_without_a_key_is_sent_once,
+          a_late_row_without_a_key_is_sent_once, a_view_that_changes_slowly_with_the_time_stops,
           volatile_rows_without_a_key_stop_where_transactions_are_hidden]

@@ -6,6 +6,7 @@ mod horizon;
 mod keyless;
 mod reader;
 mod recent;
+mod sent;
 mod settings;
 mod tables;
 mod uncommitted;

@@ -47,12 +47,18 @@ pub struct Order {
     has_ties: bool,
     pub counter: Option<String>,
     digest: Option<(usize, String)>,
+    signature: String,
 }
 
 impl Place {
     /// The place that stands for all rows of this one's timestamp.
     pub fn whole_timestamp(&self) -> Self {
         Self { timestamp: self.timestamp, ..Self::default() }
+    }
+
+    /// The first 64 bits of its digest, or 0.
+    pub fn digest_prefix(&self) -> u64 {
+        self.digest.as_ref().and_then(|(_, hex)| u64::from_str_radix(hex.get(..16)?, 16).ok()).unwrap_or(0)
     }
 }
 
@@ -134,7 +140,13 @@ impl Order {
             None => digest.is_some() && !is_keyed,
         };
         let counter = counter.map(|column| reference(dialect, column));
-        Ok(Self { dialect, timestamp, is_local, is_keyed, has_ties, counter, digest })
+        let signature = counter.clone().unwrap_or_else(|| signature(&identity, settings.query.as_deref()));
+        Ok(Self { dialect, timestamp, is_local, is_keyed, has_ties, counter, digest, signature })
+    }
+
+    /// A text that changes with whatever orders the rows of one timestamp.
+    pub fn signature(&self) -> &str {
+        &self.signature
     }
 
     /// Whether a row's place depends on no other columns than its timestamp, its counter and its key.
@@ -354,6 +366,13 @@ fn digest(dialect: Dialect, columns: &[&Column]) -> String {
         }
         Dialect::MySql => format!("SHA2(CONCAT({}), 256)", each(|column| format!("IFNULL(SHA2({column}, 256), '-')"))),
     }
+}
+
+/// A hash of what a digest is computed from.
+fn signature(columns: &[&Column], query: Option<&str>) -> String {
+    let types: Vec<_> = columns.iter().map(|column| (&column.name, &column.type_name, &column.class)).collect();
+    let hash = ring::digest::digest(&ring::digest::SHA256, format!("{types:?} {query:?}").as_bytes());
+    hex::encode(&hash.as_ref()[..8])
 }
 
 #[cfg(test)]

@@ -27,8 +27,7 @@ impl Checksum {
 
     /// Adds so many rows with one place.
     pub fn add(&mut self, place: &Place, rows: u64) {
-        let prefix = place.digest.as_ref().and_then(|(_, hex)| u64::from_str_radix(hex.get(..16)?, 16).ok());
-        self.0 = self.0.wrapping_add(prefix.unwrap_or(0).wrapping_mul(rows));
+        self.0 = self.0.wrapping_add(place.digest_prefix().wrapping_mul(rows));
     }
 
     /// Computes it for a position within a timestamp.

@@ -25,7 +25,6 @@ use super::recent::{Past, RecentRows};
 use super::settings::Settings;
 use super::tables;
 use super::uncommitted::{self, WrittenPlaces};
-use super::volatile;
 use super::zone::LocalColumn;
 use crate::database::{Connection, Purpose, Row, Rows};
 use crate::dialect::TableName;
@@ -115,9 +114,8 @@ impl Reader {
         // What has arrived late on a former standby is looked for once more.
         let count = inputs.len();
         for input in inputs.iter_mut().filter(|_| wants_late_rows) {
-            let stored = offsets.get(&input.partition).map(|offset| RecentRows::parse(offset, &input.position, count));
-            let fresh = || has_late_rows.then(|| RecentRows::new(&input.position, count));
-            input.recent = stored.transpose()?.flatten().or_else(fresh);
+            let recent = RecentRows::load(&input.partition, offsets, &input.position, count)?;
+            input.recent = Some(recent).filter(|recent| has_late_rows || !recent.sent.counts.is_empty());
         }
 
         let warnings = context.warnings.clone();
@@ -128,7 +126,7 @@ impl Reader {
     pub async fn run(mut self) -> Error {
         if self.settings.uses_timestamp && self.settings.initial_timestamp_ms == Some(-1) {
             // Otherwise a restart before the first row would skip to a later "now".
-            let offsets = self.inputs.iter().map(Input::offset).collect();
+            let offsets = self.inputs.iter_mut().flat_map(|input| input.take_offsets(&self.settings)).collect();
             send(&self.batches, SourceBatch { offsets, ..SourceBatch::default() }).await;
         }
         loop {
@@ -155,14 +153,12 @@ impl Reader {
         }
 
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
-            // A last look on a server that hides nothing any more goes by the numbers of rows.
-            let may_be_volatile =
-                self.has_late_rows && self.settings.reads_derived_rows && scan.order.digests_whole_rows();
             let late =
-                input.read_late(&scan, may_be_volatile, &mut self.connection, &self.settings, &self.batches).await;
+                input.read_late(&scan, !self.has_late_rows, &mut self.connection, &self.settings, &self.batches).await;
             late.map_err(|error| input.locate(error, &self.settings))?;
-            if !self.has_late_rows {
-                input.recent = None;
+            if let Some(recent) = input.recent.take_if(|_| !self.has_late_rows) {
+                let offsets = [input.take_offsets(&self.settings), recent.sent.into_deletions()].concat();
+                send(&self.batches, SourceBatch { offsets, ..SourceBatch::default() }).await;
             }
 
             let sessions = (&mut self.connection, self.dirty_connection.as_mut());
@@ -267,12 +263,6 @@ impl Input {
         let order = Order::new(settings, &names, &columns)?;
         self.prepare_resumption(&order, connection, settings).await?;
 
-        if let Some(recent) = &mut self.recent
-            && self.decoder.as_ref().is_some_and(|decoder| decoder.columns != columns)
-        {
-            recent.forget_places(&self.position);
-        }
-
         let decoder = match self.decoder.take().filter(|decoder| decoder.columns == columns) {
             Some(decoder) => decoder,
             None => Arc::new(Decoder::new(self.table.as_ref().map_or("", |table| &table.name), columns, settings)?),
@@ -304,9 +294,6 @@ impl Input {
         if order.has_other_digest(&self.position.place) {
             self.position = self.position.before_timestamp();
             self.checksum = None;
-            if let Some(recent) = &mut self.recent {
-                recent.rewind(&self.position);
-            }
         } else if order.digests_whole_rows() {
             // A table's row changes only with its timestamp, and then leaves the others in their order.
             let stored = self.checksum.filter(|_| settings.reads_derived_rows);
@@ -316,28 +303,25 @@ impl Input {
         Ok(())
     }
 
-    /// Sends the rows that have appeared behind the position.
+    /// Sends the rows that have appeared behind the position. `is_last` on a server that hides nothing any more.
     async fn read_late(
         &mut self,
         Scan { decoder, order, .. }: &Scan,
-        may_be_volatile: bool,
+        is_last: bool,
         connection: &mut Connection,
         settings: &Settings,
         batches: &Sender<SourceBatch>,
     ) -> Result<()> {
-        let earlier = self.offsets(settings);
         let Some(recent) = &mut self.recent else { return Ok(()) };
-        if let Some(query) = settings.query.as_ref().filter(|_| may_be_volatile) {
-            volatile::check_query(query)?;
+        let may_be_volatile = settings.reads_derived_rows && order.digests_whole_rows();
+        if may_be_volatile && is_last {
+            // The operator may have changed the server because of volatile rows, so only their numbers count.
+            recent.signature = None;
         }
 
-        let past = Past { relation: &self.relation, order, position: &self.position };
-        let Some(start) = recent.find_late(past, may_be_volatile, connection).await? else {
-            // The offset must no longer count the rows that are gone, or they would hide late ones after a restart.
-            let offsets = self.offsets(settings);
-            if offsets != earlier {
-                send(batches, SourceBatch { offsets, ..SourceBatch::default() }).await;
-            }
+        let (relation, position) = (self.relation.clone(), self.position.clone());
+        let past = Past { relation: &relation, order, position: &position };
+        let Some(start) = recent.find_late(past, may_be_volatile && !is_last, connection).await? else {
             return Ok(());
         };
 
@@ -345,19 +329,20 @@ impl Input {
         let mut batch = SourceBatch::default();
         let mut bytes = 0;
         while let Some(found) = rows.next().await? {
-            let Some(recent) = self.recent.as_mut().filter(|recent| !recent.contains(&found)) else { continue };
-            recent.insert(found.place);
+            let is_late = |recent: &&mut RecentRows| !recent.sent.contains(&found.place, found.rank);
+            let Some(recent) = self.recent.as_mut().filter(is_late) else { continue };
+            recent.sent.insert(&found.place, found.rank);
             bytes += decoder.size(&found.row);
             self.add_record(&found.row, decoder, settings, &mut batch);
 
             if batch.records.len() + batch.unreadable.len() >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX {
-                let offsets = self.offsets(settings);
+                let offsets = self.take_offsets(settings);
                 send(batches, SourceBatch { offsets, has_more: true, ..std::mem::take(&mut batch) }).await;
                 bytes = 0;
             }
         }
 
-        send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
+        send(batches, SourceBatch { offsets: self.take_offsets(settings), ..batch }).await;
         Ok(())
     }
 
@@ -449,17 +434,16 @@ impl Input {
             if is_full || (may_end && batch_rows >= settings.batch_rows) {
                 let place = if ends_timestamp { last_place.whole_timestamp() } else { last_place.clone() };
                 self.position = Position { place, rows_read: (!is_boundary).then_some(rows_at_place) };
-                let offsets = self.offsets(settings);
+                let offsets = self.take_offsets(settings);
                 send(batches, SourceBatch { offsets, has_more: true, ..std::mem::take(&mut batch) }).await;
                 bytes = 0;
             }
 
-            if let Some(recent) = &mut self.recent {
-                recent.insert(place.clone());
-            }
-
             last_place = place;
             rows_at_place = if is_boundary { 1 } else { rows_at_place + 1 };
+            if let Some(recent) = &mut self.recent {
+                recent.sent.insert(&last_place, (rows_at_place - 1).try_into().unwrap_or(usize::MAX));
+            }
             if rows_at_place > rows_to_skip || last_place != resumed_place {
                 bytes += decoder.size(&row);
                 self.add_record(&row, decoder, settings, &mut batch);
@@ -470,7 +454,7 @@ impl Input {
             let is_complete = written.is_none_or(|written| written.is_done());
             let place = if is_complete { final_place(last_place, order, settings) } else { last_place };
             self.position = Position { place, rows_read: None };
-            send(batches, SourceBatch { offsets: self.offsets(settings), ..batch }).await;
+            send(batches, SourceBatch { offsets: self.take_offsets(settings), ..batch }).await;
         }
         Ok(())
     }
@@ -497,19 +481,21 @@ impl Input {
         }
     }
 
-    fn offsets(&self, settings: &Settings) -> Vec<SourceOffset> {
-        if settings.is_bulk() { Vec::new() } else { vec![self.offset()] }
-    }
+    /// The offset of the position, and those of the recent rows that are not stored yet.
+    fn take_offsets(&mut self, settings: &Settings) -> Vec<SourceOffset> {
+        if settings.is_bulk() {
+            return Vec::new();
+        }
 
-    fn offset(&self) -> SourceOffset {
         let mut offset = self.position.to_offset();
         if let Some(checksum) = self.checksum.filter(|_| self.position.place.digest.is_some()) {
             checksum.store(&mut offset);
         }
-        if let Some(recent) = &self.recent {
-            recent.store(&self.position, &mut offset);
-        }
-        SourceOffset { partition: self.partition.clone(), offset: Some(offset) }
+        let pages = self.recent.as_mut().map(|recent| recent.store(&self.position, &mut offset));
+
+        let mut offsets = pages.unwrap_or_default();
+        offsets.push(SourceOffset { partition: self.partition.clone(), offset: Some(offset) });
+        offsets
     }
 
     fn locate(&self, error: Error, settings: &Settings) -> Error {
@@ -526,7 +512,7 @@ async fn check_delivery(connection: &mut Connection, context: &Context) -> Resul
         return Ok(());
     }
 
-    let problem = Error::config("a restart can repeat rows, since a standby does not see all transactions")
+    let problem = Error::config("a standby does not see all transactions, so a row that commits very late is missed")
         .with_remedy("For exactly-once delivery, read from the primary.");
     let support = context.config.properties().get("exactly.once.support");
     if support.is_some_and(|support| support.trim().eq_ignore_ascii_case("required")) {

@@ -1,52 +1,35 @@
 //! Finds the rows that appear behind the position, where the server does not show every open transaction.
 //!
 //! That is so on a standby, on a replica, and on MySQL without the `PROCESS` privilege. The places of the last rows that
-//! were sent are kept, and are compared with the table's from time to time.
-//!
-//! The offset cannot hold those places. It divides them into *sections* and has the number of rows in each. After a
-//! restart, a section that has grown is sent again. The newest sections are the shortest, since most late rows are there.
+//! were sent are stored, and are compared with the table's from time to time.
 //!
 //! A place is a row's sort key, and a position is the place up to which rows are read.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use highwater_connect_api::{Error, Object, Result};
+use highwater_connect_api::{Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition};
 use serde_json::json;
-use tokio::time::sleep;
 
 use super::cursor::{Order, Place, Position};
-use super::volatile::{self, CLOCK_TICK};
+use super::sent::{Fingerprint, SentRows};
+use super::volatile;
 use crate::database::{Column, Connection, Row, Rows};
 
 /// The most places of a task. Its tables share them equally.
 const PLACES_MAX: usize = 100_000;
 /// A table has this many even if its task has more than a hundred tables.
 const PLACES_MIN: usize = 1000;
-/// How many rows follow the end of each section but the last.
-const SECTION_DISTANCES: [usize; 4] = [10_000, 1000, 100, 10];
 /// The pause after a comparison, as a multiple of its duration.
 const PAUSE_FACTOR: u32 = 9;
-const OFFSET_FIELD: &str = "recent_rows";
+const OFFSET_FIELD: &str = "recent_rows_range";
 
-/// The last rows that were sent from one input.
+/// The search for late rows in one input.
 pub struct RecentRows {
-    /// Rows up to here are no longer compared.
-    floor: Position,
-    /// The places after the floor, sorted.
-    places: VecDeque<Place>,
-    capacity: usize,
-    /// Whether a row's place stays when its other columns change.
-    is_keyed: bool,
-    /// Stands for the places until they are read from the table again.
-    stored: Option<Vec<Section>>,
+    pub sent: SentRows,
+    /// The [signature](Order::signature) of the order that the places are from, unless they may have changed in it.
+    pub signature: Option<String>,
     next_comparison: Instant,
-}
-
-/// The rows after the previous section's end. The first section ends at the floor, and is empty.
-struct Section {
-    end: Position,
-    rows: usize,
 }
 
 /// The part of an input that is read already.
@@ -70,91 +53,36 @@ pub struct PastRow {
     pub row: Row,
     pub place: Place,
     /// How many rows with the same place precede it.
-    rank: usize,
+    pub rank: usize,
 }
 
 impl RecentRows {
-    /// Starts with the rows that follow `position`. `inputs` is the number of the task's inputs.
-    pub fn new(position: &Position, inputs: usize) -> Self {
-        Self {
-            floor: position.clone(),
-            places: VecDeque::new(),
-            capacity: (PLACES_MAX / inputs).max(PLACES_MIN),
-            is_keyed: true,
-            stored: None,
-            next_comparison: Instant::now(),
+    /// Continues from an input's offsets. `inputs` is the number of the task's inputs.
+    ///
+    /// It starts with the rows that follow `position` if the offset has no range, or an operator has changed it.
+    pub fn load(input: &SourcePartition, offsets: &SourceOffsets, position: &Position, inputs: usize) -> Result<Self> {
+        let capacity = (PLACES_MAX / inputs).max(PLACES_MIN);
+        let mut sent = SentRows::load(input, offsets, position.clone(), capacity);
+        let mut signature = None;
+
+        if let Some(text) = offsets.get(input).and_then(|offset| offset.get(OFFSET_FIELD)?.as_str()) {
+            let (floor, end, stored): (Object, Object, _) = serde_json::from_str(text).map_err(|_| {
+                Error::config(format_args!("the offset's {OFFSET_FIELD} is not valid"))
+                    .with_remedy("Stop the connector, and remove that field from its offsets.")
+            })?;
+            if Position::parse(&end)? == *position {
+                sent.floor = Position::parse(&floor)?;
+                signature = stored;
+            }
         }
+        Ok(Self { sent, signature, next_comparison: Instant::now() })
     }
 
-    /// Continues from an offset, unless that has no sections or an operator has changed its `position`.
-    pub fn parse(offset: &Object, position: &Position, inputs: usize) -> Result<Option<Self>> {
-        let Some(text) = offset.get(OFFSET_FIELD).and_then(|field| field.as_str()) else { return Ok(None) };
-        let pairs: Vec<(Object, usize)> = serde_json::from_str(text).map_err(|_| {
-            Error::config(format_args!("the offset's {OFFSET_FIELD} is not valid"))
-                .with_remedy("Stop the connector, and remove that field from its offsets.")
-        })?;
-
-        let mut sections = Vec::new();
-        for (end, rows) in pairs.iter().take(SECTION_DISTANCES.len() + 2) {
-            sections.push(Section { end: Position::parse(end)?, rows: PLACES_MAX.min(*rows) });
-        }
-        if sections.last().is_none_or(|last| last.end != *position) {
-            return Ok(None);
-        }
-
-        let mut recent = Self::new(&sections[0].end, inputs);
-        recent.stored = Some(sections);
-        Ok(Some(recent))
-    }
-
-    /// Adds the sections to the offset of `position`.
-    pub fn store(&self, position: &Position, offset: &mut Object) {
-        let print = |sections: &[Section]| {
-            let pairs: Vec<_> = sections.iter().map(|section| (section.end.to_offset(), section.rows)).collect();
-            json!(pairs).to_string()
-        };
-        let text = self.stored.as_deref().map_or_else(|| print(&self.sections(position)), print);
-        offset.insert(OFFSET_FIELD.to_owned(), text.into());
-    }
-
-    /// Notes that a row is sent.
-    pub fn insert(&mut self, place: Place) {
-        if !self.is_keyed && self.floor.covers(&place) {
-            return;
-        }
-        let index = self.places.partition_point(|other| *other <= place);
-        self.places.insert(index, place);
-
-        if self.places.len() > self.capacity {
-            self.floor = self.position_after(&self.places[0]);
-            self.places.drain(..self.places.partition_point(|place| self.floor.covers(place)));
-        }
-    }
-
-    /// A digest of all columns can change, so it cannot divide the rows of a timestamp.
-    fn position_after(&self, place: &Place) -> Position {
-        Position { place: if self.is_keyed { place.clone() } else { place.whole_timestamp() }, rows_read: None }
-    }
-
-    /// Whether a row was sent.
-    pub fn contains(&self, row: &PastRow) -> bool {
-        let first = self.places.partition_point(|other| *other < row.place);
-        self.places.get(first + row.rank) == Some(&row.place)
-    }
-
-    /// Starts again with the rows that follow `position`.
-    pub fn rewind(&mut self, position: &Position) {
-        self.floor = position.clone();
-        self.places.clear();
-        self.stored = None;
-    }
-
-    /// Keeps only the numbers of rows, since other columns give other digests.
-    pub fn forget_places(&mut self, position: &Position) {
-        if self.stored.is_none() {
-            self.stored = Some(self.sections(position));
-            self.places.clear();
-        }
+    /// Adds the range of the places to the offset of `position`, and returns the offsets of those that are new.
+    pub fn store(&mut self, position: &Position, offset: &mut Object) -> Vec<SourceOffset> {
+        let range = json!([self.sent.floor.to_offset(), position.to_offset(), self.signature]);
+        offset.insert(OFFSET_FIELD.to_owned(), range.to_string().into());
+        self.sent.take_offsets()
     }
 
     /// Compares the places with the input's if that is due. Returns the position before the first row that was not sent.
@@ -164,15 +92,11 @@ impl RecentRows {
         may_be_volatile: bool,
         connection: &mut Connection,
     ) -> Result<Option<Position>> {
-        self.is_keyed = past.order.is_keyed();
-        if let Some(sections) = self.stored.take() {
-            let grown = self.restore(&sections, past.read(&self.floor, &[], connection).await?).await?;
-            if !may_be_volatile {
-                return Ok(grown);
-            }
-            // A task that has stopped at volatile rows must do so again before it reads on.
-            sleep(CLOCK_TICK).await;
-        } else if Instant::now() < self.next_comparison || self.floor == *past.position {
+        self.sent.is_keyed = past.order.is_keyed();
+        if self.signature.as_deref() != Some(past.order.signature()) {
+            self.adopt_order(past, connection).await?;
+        }
+        if Instant::now() < self.next_comparison || self.sent.floor == *past.position {
             return Ok(None);
         }
 
@@ -180,64 +104,65 @@ impl RecentRows {
         let (remaining, late) = self.compare(past, connection).await?;
         self.next_comparison = Instant::now() + start.elapsed() * PAUSE_FACTOR;
         if may_be_volatile && !late.is_empty() {
-            sleep(CLOCK_TICK).await;
-            volatile::check_places(&late, &self.compare(past, connection).await?.1)?;
+            let read = async |connection: &mut Connection| Ok(self.compare(past, connection).await?.1);
+            volatile::check(past.relation, &late, read, connection).await?;
         }
 
-        // A row that was deleted or has moved on must not count for a late one after a restart.
-        self.places = remaining.into();
+        // A row that was deleted must not count for a late one with the same place.
+        self.sent.counts = remaining;
         Ok(late.into_iter().next().map(|place| Position { place, rows_read: Some(0) }))
     }
 
-    /// The places of the input's rows: those that were sent, and the others.
-    async fn compare(&self, past: Past<'_>, connection: &mut Connection) -> Result<(Vec<Place>, Vec<Place>)> {
-        let mut rows = past.read(&self.floor, &[], connection).await?;
-        let mut remaining = Vec::with_capacity(self.places.len());
+    /// The input's rows: how many of each place were sent, and the places of the others.
+    async fn compare(
+        &self,
+        past: Past<'_>,
+        connection: &mut Connection,
+    ) -> Result<(BTreeMap<Fingerprint, usize>, Vec<Place>)> {
+        let mut rows = past.read(&self.sent.floor, &[], connection).await?;
+        let mut remaining = BTreeMap::new();
         let mut unknown = Vec::new();
-        while let Some(row) = rows.next().await? {
-            if self.contains(&row) {
-                remaining.push(row.place);
-            } else if unknown.len() < PLACES_MAX {
-                unknown.push(row.place);
+        while let Some(PastRow { place, rank, .. }) = rows.next().await? {
+            if self.sent.contains(&place, rank) {
+                remaining.insert(Fingerprint::of(&place), rank + 1);
+            } else if unknown.len() < PLACES_MAX && !self.sent.floor.covers(&place) {
+                unknown.push(place);
             }
         }
         Ok((remaining, unknown))
     }
 
-    /// Takes the places of the sections that have not grown. Returns the position before the first that has.
-    async fn restore(&mut self, sections: &[Section], mut rows: PastRows<'_>) -> Result<Option<Position>> {
-        let mut found = vec![Vec::new(); sections.len()];
-        while let Some(PastRow { place, .. }) = rows.next().await? {
-            if let Some(index) = sections.iter().position(|section| section.end.covers(&place))
-                && found[index].len() <= sections[index].rows
-            {
-                found[index].push(place);
+    /// Takes the places that the rows have now, as with other columns. A timestamp that has gained a row is sent again.
+    async fn adopt_order(&mut self, past: Past<'_>, connection: &mut Connection) -> Result<()> {
+        let mut timestamps = BTreeMap::<_, (usize, Vec<_>)>::new();
+        for (row, count) in &self.sent.counts {
+            timestamps.entry(row.timestamp).or_default().0 += count;
+        }
+
+        let floor = &mut self.sent.floor;
+        if floor != past.position {
+            if floor.place.timestamp.is_some() {
+                *floor = Position { place: floor.place.whole_timestamp(), rows_read: None };
+            }
+
+            let mut rows = past.read(floor, &[], connection).await?;
+            while let Some(PastRow { place, rank, .. }) = rows.next().await? {
+                if let Some((count, found)) = timestamps.get_mut(&Fingerprint::of(&place).timestamp)
+                    && found.len() <= *count
+                {
+                    found.push((place, rank));
+                }
             }
         }
 
-        let grown = found.iter().zip(sections).position(|(places, section)| places.len() > section.rows);
-        let intact = found.into_iter().zip(sections).filter(|(places, section)| places.len() <= section.rows);
-        for place in intact.flat_map(|(places, _)| places) {
-            self.insert(place);
+        self.sent.clear();
+        let intact = timestamps.into_values().filter(|(count, found)| found.len() <= *count);
+        for (place, rank) in intact.flat_map(|(_, found)| found) {
+            self.sent.insert(&place, rank);
         }
-
-        let start = grown.map(|index| &sections[index.saturating_sub(1)].end);
-        Ok(start.map(|start| if self.floor.covers(&start.place) { &self.floor } else { start }.clone()))
-    }
-
-    fn sections(&self, position: &Position) -> Vec<Section> {
-        let mut sections = vec![Section { end: self.floor.clone(), rows: 0 }];
-        let mut start = 0;
-        for distance in SECTION_DISTANCES {
-            let Some(last) = self.places.iter().nth_back(distance) else { continue };
-            let end = self.position_after(last);
-            let next = self.places.partition_point(|place| end.covers(place));
-            sections.push(Section { end, rows: next - start });
-            start = next;
-        }
-
-        sections.push(Section { end: position.clone(), rows: self.places.len() - start });
-        sections
+        self.signature = Some(past.order.signature().to_owned());
+        self.next_comparison = Instant::now();
+        Ok(())
     }
 }
 
@@ -269,32 +194,5 @@ impl PastRows<'_> {
             return Ok(Some(PastRow { row, place, rank }));
         }
         Ok(None)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn after(counter: i64) -> Position {
-        Position { place: Place { counter: Some(counter), ..Place::default() }, rows_read: None }
-    }
-
-    #[test]
-    fn the_offset_counts_the_last_rows_by_sections() {
-        let mut recent = RecentRows::new(&Position::default(), 500);
-        for counter in (1..=1500).filter(|counter| *counter != 1495) {
-            recent.insert(after(counter).place);
-        }
-        let mut offset = Object::new();
-        recent.store(&after(1500), &mut offset);
-
-        let sections = RecentRows::parse(&offset, &after(1500), 1).unwrap().unwrap().stored.unwrap();
-        let counts: Vec<_> =
-            sections.iter().map(|section| (section.end.place.counter.unwrap(), section.rows)).collect();
-        assert_eq!(counts, [(499, 0), (1399, 900), (1489, 90), (1500, 10)]);
-
-        // An operator who moves the position wants to skip or to repeat rows.
-        assert!(RecentRows::parse(&offset, &after(2000), 1).unwrap().is_none());
     }
 }
