@@ -29,26 +29,70 @@ def a_reset_overwrites_the_edits_of_other_clients(it: Setting) -> None:
     it.wait_for_lasting("edited", "another writer had changed")
 
 
-def a_moved_key_keeps_its_newest_record_in_any_order_of_replay(it: Setting) -> None:
-    it.create_topic("moved", 2)
-    it.start("moved")
+def move_key(it: Setting, name: str, records: list[tuple[str, int]]) -> None:
+    """Starts a connector, and has it write these keys of two partitions one by one."""
+    it.create_topic(name, 2)
+    it.start(name)
     producer = Producer({"bootstrap.servers": it.broker.bootstrap})
-    for count, partition in enumerate([0, 0, 0, 1], 1):
-        producer.produce("moved", key="k", value=json.dumps({"n": count, "phone": 5}), partition=partition)
+    for count, (key, partition) in enumerate(records, 1):
+        producer.produce(name, key=key, value=json.dumps({"n": count, "phone": 5}), partition=partition)
         assert producer.flush(60) == 0
-        it.wait_for_commit("moved", count)
+        it.wait_for_commit(name, count)
 
-    def rewind(partition: int) -> None:
-        offset = {"partition": {"kafka_topic": "moved", "kafka_partition": partition}, "offset": {"kafka_offset": 0}}
-        it.stop("moved")
-        wait_for("the reset", lambda: it.worker.request("PATCH", "/connectors/moved/offsets", {"offsets": [offset]}).ok)
-        it.worker.call("PUT", "/connectors/moved/resume")
 
+def rewind(it: Setting, name: str, partition: int) -> None:
+    offset = {"partition": {"kafka_topic": name, "kafka_partition": partition}, "offset": {"kafka_offset": 0}}
+    it.stop(name)
+    wait_for("the reset", lambda: it.worker.request("PATCH", f"/connectors/{name}/offsets", {"offsets": [offset]}).ok)
+    it.worker.call("PUT", f"/connectors/{name}/resume")
+
+
+def a_moved_key_keeps_its_newest_record_in_any_order_of_replay(it: Setting) -> None:
+    move_key(it, "moved", [("k", 0), ("k", 0), ("k", 0), ("k", 1)])
     it.start("moved", MASK)
     for partition, document in [(0, {"n": 4, "phone": 5}), (1, {"n": 4}), (0, {"n": 4})]:
-        rewind(partition)
+        rewind(it, "moved", partition)
         it.expect("moved", 4, {"k": document})
-    it.wait_for_lasting("moved", "their order is lost")
+
+
+def a_reset_stops_if_the_order_of_a_moved_key_was_deleted(it: Setting) -> None:
+    """The record with the higher offset won, although it was the older one."""
+    for name, path in ("dropped", "/dropped"), ("emptied", "/emptied/_doc/k"):
+        move_key(it, name, [("k", 0), ("k", 0), ("k", 1)])
+        it.stop(name)
+        it.search.call("DELETE", path)
+        it.replay(name)
+        for _ in range(2):
+            it.wait_for_status(name, "their order was deleted")
+            it.worker.call("POST", f"/connectors/{name}/tasks/0/restart")
+
+        it.start(name, {"behavior.on.deleted.index": "ignore"})
+        it.wait_for_commit(name, 3)
+
+
+def a_reset_tells_a_moved_key_from_an_edit_or_stops(it: Setting) -> None:
+    """The other partition's slightly higher offset was taken for an edit, and the older record replaced its document."""
+    move_key(it, "near", [("k", 0), ("edited", 0), ("a", 0), ("b", 1), ("b", 1), ("k", 1)])
+    it.search.call("PUT", "/near/_doc/edited", {"n": -1})
+    it.start("near", MASK)
+    it.replay("near")
+    documents = {"k": {"n": 6}, "edited": {"n": 2}, "a": {"n": 3}, "b": {"n": 5}}
+    it.expect("near", 6, documents)
+
+    rewind(it, "near", 0)
+    it.wait_for_status("near", "may have a later record of another partition")
+    it.start("near", MASK | {"behavior.on.version.conflict": "ignore"})
+    it.expect("near", 6, documents)
+
+
+def a_reset_stops_at_a_document_with_too_many_edits(it: Setting) -> None:
+    it.write("counted", [("k", {"n": 0})])
+    it.start("counted")
+    it.wait_for_commit("counted", 1)
+    for count in range(70):
+        it.search.call("PUT", "/counted/_doc/k", {"n": count})
+    it.replay("counted")
+    it.wait_for_status("counted", "has edited its document too often")
 
 
 def an_index_that_is_deleted_stops_the_task_until_a_replay(it: Setting) -> None:
@@ -112,6 +156,9 @@ TESTS = [
     a_repair_deletes_the_documents_that_its_source_has_lost,
     a_reset_overwrites_the_edits_of_other_clients,
     a_moved_key_keeps_its_newest_record_in_any_order_of_replay,
+    a_reset_stops_if_the_order_of_a_moved_key_was_deleted,
+    a_reset_tells_a_moved_key_from_an_edit_or_stops,
+    a_reset_stops_at_a_document_with_too_many_edits,
     an_index_that_is_deleted_stops_the_task_until_a_replay,
     a_truncation_without_a_repair_stops_the_task,
 ]

@@ -5,7 +5,8 @@
 //!   the versions.
 //! * A replayed item with a conflict is dropped if the version is that of a later record. Each edit by another client,
 //!   such as `_update_by_query`, also raises the version by one. Only the records up to that offset tell the two apart.
-//! * Only a reset of the offsets overwrites edits, since the write of another partition can look like one.
+//! * Only a reset of the offsets overwrites edits. The write of another partition can look like one, so the record is an
+//!   error unless that is ruled out.
 
 use std::collections::BTreeSet;
 
@@ -179,10 +180,11 @@ impl BatchDelivery<'_> {
             return None;
         }
         if distance > EDITS_MAX {
-            if stored_offset >= position.sent_end().saturating_add(EDITS_MAX) {
-                self.warn_of_replay(&item, "kept");
+            if stored_offset < position.sent_end() || self.positions.may_be_from_other_partition(partition, stored) {
+                self.warnings.skip(1, REPLAYED);
+            } else {
+                self.reject_replayed(item, "another client has edited its document too often to be overwritten");
             }
-            self.warnings.skip(1, REPLAYED);
             return None;
         }
 
@@ -193,20 +195,36 @@ impl BatchDelivery<'_> {
         }
 
         if distance > 0 {
-            self.warn_of_replay(&item, "replaced");
+            return self.overwrite_edits(item, stored);
         }
         // The distance is negative if the record was filtered or rejected at first, and the document is claimed.
-        Some(Item { version: Version::Offset(stored.saturating_sub(distance.min(0))), ..item })
+        Some(Item { version: Version::Offset(stored.saturating_sub(distance)), ..item })
     }
 
-    fn warn_of_replay(&self, item: &Item, verb: &str) {
-        let message = format_args!(
-            "a replay of {} has {verb} documents of {} that another writer had changed. They may be outdated only \
-             if their keys occur in several partitions, or after over {EDITS_MAX} edits such as _update_by_query. If \
-             so, produce the newest records of these keys again, as a snapshot does.",
-            item.origin.partition, item.target
+    /// Returns the item to send again, unless the version `stored` is that of a record in another partition, or may be.
+    fn overwrite_edits(&mut self, item: Item, stored: i64) -> Option<Item> {
+        match self.positions.is_from_other_partition(&item, stored) {
+            Some(true) => self.warnings.skip(1, REPLAYED),
+            None => self.reject_replayed(item, "its document may have a later record of another partition, or edits"),
+            Some(false) => {
+                let Item { origin, target, .. } = &item;
+                let message = format_args!(
+                    "a replay of {} has replaced documents of {target} that another writer had changed.",
+                    origin.partition
+                );
+                self.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("replay into {target}"), message);
+                return Some(Item { version: Version::Offset(stored), ..item });
+            }
+        }
+        None
+    }
+
+    fn reject_replayed(&mut self, item: Item, cause: &str) {
+        let error = Error::data(format_args!("the record is replayed into {}, where {cause}", item.target)).with_remedy(
+            "To keep such documents, set behavior.on.version.conflict=ignore. To replace them, delete the index and \
+             reset the offsets.",
         );
-        self.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("replay into {}", item.target), message);
+        self.failures.push(Failure { origin: item.origin, error, behavior: self.settings.on_conflict });
     }
 
     /// Gives a new item a version with which it replaces its document.

@@ -20,6 +20,7 @@ mod listing;
 mod mapping;
 mod positions;
 mod samples;
+mod sent_ids;
 mod settings;
 mod sink;
 #[cfg(test)]

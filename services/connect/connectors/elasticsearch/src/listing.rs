@@ -89,6 +89,14 @@ impl Listing {
     }
 }
 
+/// Whether a target has no document.
+pub(crate) async fn is_empty(cluster: &mut Cluster, target: &str) -> Result<bool> {
+    let mut listing = Listing::default();
+    let documents = listing.next(cluster, target, false).await?;
+    listing.close(cluster).await?;
+    Ok(documents.is_empty())
+}
+
 /// Deletes documents that have not changed since they were listed. Their versions stay, so later records are newer.
 pub(crate) async fn delete(cluster: &mut Cluster, documents: &[Document]) -> Result<()> {
     let mut body = String::new();

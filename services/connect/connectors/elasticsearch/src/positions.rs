@@ -27,19 +27,26 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::bulk::{self, ItemReply};
+use crate::bulk::{self, Item, ItemReply};
 use crate::cluster::{Cluster, unexpected_response};
+use crate::sent_ids::SentIds;
 use crate::versions::Versions;
-use crate::{incarnation, indices};
+use crate::{incarnation, indices, listing};
 
 /// The most indices that a position notes, and that a run links to it. A transform can make any number of them.
 const INDICES_MAX: usize = 32;
+/// The most records whose documents a task remembers during a reset. Its partitions share them equally.
+const SENT_IDS_MAX: usize = 1_000_000;
 
 pub(crate) struct Positions {
     index: String,
     group: String,
     connector: String,
     open: BTreeMap<TopicPartition, Entry>,
+    /// Whether no other task has partitions.
+    is_only_task: bool,
+    /// Whether a partition was opened below the offset that its group has had.
+    has_rewound: bool,
     warnings: Warnings,
 }
 
@@ -50,6 +57,7 @@ struct Entry {
     position: Position,
     /// The topics, after the transforms, whose targets this run has linked.
     linked: BTreeSet<Arc<str>>,
+    sent_ids: SentIds,
 }
 
 /// The stored document of a link.
@@ -81,6 +89,9 @@ pub(crate) struct Position {
     /// Whether it has claimed a document in this generation.
     #[serde(default)]
     has_claims: bool,
+    /// Whether it was reset after those claims had been deleted with their documents.
+    #[serde(default)]
+    has_lost_claims: bool,
 }
 
 impl Positions {
@@ -90,6 +101,8 @@ impl Positions {
             group: context.group.clone(),
             connector: context.connector.clone(),
             open: BTreeMap::new(),
+            is_only_task: context.config.properties().get("tasks.max").is_none_or(|count| count.trim() == "1"),
+            has_rewound: false,
             warnings: context.warnings.clone(),
         }
     }
@@ -109,14 +122,17 @@ impl Positions {
         for ((partition, id), document) in partitions.iter().zip(ids).zip(documents) {
             let mut position = document.source.unwrap_or_default();
             position.note_topic_id(partition, topic_ids.get(&partition.topic).cloned(), &self.warnings);
-            if committed.get(partition).is_none_or(|offset| *offset <= position.sent.start) {
-                position.note_reset(partition, &self.warnings);
+            let start = committed.get(partition).copied().unwrap_or(0);
+            if start <= position.sent.start {
+                position.note_reset(cluster).await?;
             }
             position.name = self.name_of(partition);
             position.committed.get_or_insert(position.written);
+            self.has_rewound |= position.is_rewound(start);
 
             let revision = document.seq_no.zip(document.primary_term);
-            self.open.insert(partition.clone(), Entry { id, revision, position, linked: BTreeSet::new() });
+            let entry = Entry { id, revision, position, linked: BTreeSet::new(), sent_ids: SentIds::new(start) };
+            self.open.insert(partition.clone(), entry);
         }
         self.store(cluster, partitions.iter().collect()).await?;
         self.add_missing_links(cluster, partitions).await
@@ -139,6 +155,24 @@ impl Positions {
             && let Err(error) = cluster.send(Method::POST, "_bulk", body.clone().into()).await
         {
             retries.wait(self.about_index(error)).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a replay would have to order the records of one key in several partitions, unless that `is_accepted`.
+    pub(crate) fn check_lost_claims(&mut self, is_accepted: bool) -> Result<()> {
+        let is_alone = self.is_only_task && self.open.len() == 1;
+        for (partition, Entry { position, .. }) in &mut self.open {
+            position.has_lost_claims &= !is_accepted && !is_alone;
+            if position.has_lost_claims {
+                return Err(Error::config(format_args!(
+                    "{partition} shares keys with another partition or writer, and their order was deleted with the documents"
+                ))
+                .with_remedy(
+                    "Set behavior.on.deleted.index=ignore, and then produce the newest records of these keys again, as \
+                     a snapshot does.",
+                ));
+            }
         }
         Ok(())
     }
@@ -210,6 +244,43 @@ impl Positions {
         }
         position.sent.end = position.sent.end.max(origin.offset + 1);
         position.timestamp_max = position.timestamp_max.max(timestamp);
+    }
+
+    /// Notes the document that a record names.
+    pub(crate) fn note_item(&mut self, item: &Item) {
+        let capacity = if self.has_rewound { SENT_IDS_MAX / self.open.len() } else { 0 };
+        if let Some(Entry { sent_ids, .. }) = self.open.get_mut(&item.origin.partition) {
+            sent_ids.insert(item, capacity);
+        }
+    }
+
+    /// Whether another partition has written the item's document with the version `stored`, if that is known.
+    ///
+    /// A record that is yet to be replayed does not count, since it will write the document again.
+    pub(crate) fn is_from_other_partition(&self, item: &Item, stored: i64) -> Option<bool> {
+        let own = &*item.origin.partition;
+        let mut is_known = self.is_only_task || self.of(own).versions(own).is_own_claim(stored);
+        for (entry, offset) in self.possible_writers(own, stored) {
+            match entry.sent_ids.has(offset, item) {
+                Some(true) => return Some(true),
+                Some(false) => {}
+                None => is_known = false,
+            }
+        }
+        is_known.then_some(false)
+    }
+
+    /// Whether any other partition of the connector can have written the version `stored`.
+    pub(crate) fn may_be_from_other_partition(&self, own: &TopicPartition, stored: i64) -> bool {
+        !self.is_only_task || self.possible_writers(own, stored).next().is_some()
+    }
+
+    /// The other open partitions that have sent a record with this version, each with that record's offset.
+    fn possible_writers(&self, own: &TopicPartition, stored: i64) -> impl Iterator<Item = (&Entry, i64)> {
+        self.open.iter().filter(move |(partition, _)| *partition != own).filter_map(move |(partition, entry)| {
+            let offset = entry.position.versions(partition).offset_in(stored)?;
+            entry.position.sent.contains(&offset).then_some((entry, offset))
+        })
     }
 
     /// Notes the index that a record goes to.
@@ -388,15 +459,14 @@ impl Position {
     }
 
     /// Notes that all records are read again, so a new index will lack none.
-    fn note_reset(&mut self, partition: &TopicPartition, warnings: &Warnings) {
-        self.indices.clear();
-        if self.has_claims && self.written > 0 {
-            let message = format_args!(
-                "{partition} is read again, and shares keys with another partition or writer. If the index was deleted \
-                 or emptied, their order is lost: produce the newest records of these keys again, as a snapshot does."
-            );
-            warnings.raise_lasting(WarningKind::WeakDelivery, &format!("reset of {}", partition.topic), message);
+    async fn note_reset(&mut self, cluster: &mut Cluster) -> Result<()> {
+        let indices = std::mem::take(&mut self.indices);
+        for (name, known) in indices.iter().filter(|_| self.has_claims && self.written > 0) {
+            let current = indices::describe(cluster, &name.as_str().into()).await?.incarnation;
+            let is_deleted = current.is_none_or(|current| incarnation::is_deleted(known, &current));
+            self.has_lost_claims |= is_deleted || listing::is_empty(cluster, name).await?;
         }
+        Ok(())
     }
 
     fn start_generation(&mut self, partition: &TopicPartition, cause: &str, warnings: &Warnings) {
@@ -406,6 +476,7 @@ impl Position {
         self.committed = Some(0);
         self.timestamp_max = None;
         self.has_claims = false;
+        self.has_lost_claims = false;
 
         let message = format_args!(
             "the offsets of {partition} are used again, because {cause}. Its records get higher versions and new \

@@ -104,7 +104,11 @@ impl SearchSink {
             }
 
             match self.prepare(&record).await {
-                Ok(item) => items.extend(item),
+                Ok(None) => {}
+                Ok(Some(item)) => {
+                    self.positions.note_item(&item);
+                    items.push(item);
+                }
                 Err(error) if error.kind == ErrorKind::Data => {
                     failures.push(Failure { origin: origin.clone(), error, behavior: self.settings.on_invalid });
                 }
@@ -224,6 +228,7 @@ impl Sink for SearchSink {
         Box::pin(async move {
             self.indices.clear();
             self.positions.open(&mut self.cluster, partitions, committed, topic_ids).await?;
+            self.positions.check_lost_claims(self.settings.ignores_deletions)?;
             Ok(SinkOffsets::new())
         })
     }

@@ -1,0 +1,48 @@
+//! The documents that a partition's last records have named.
+//!
+//! A version has an offset and no partition, so a reset cannot tell another partition's write from another client's edit.
+//! That partition's record at this offset can.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use crate::bulk::Item;
+
+/// The documents of one partition's records, since it was opened.
+pub(crate) struct SentIds {
+    /// Nothing is known of the offsets below.
+    start: i64,
+    /// The hash of each record's document, by offset.
+    hashes: BTreeMap<i64, u64>,
+}
+
+impl SentIds {
+    /// For a partition that is read from the offset `start`.
+    pub(crate) fn new(start: i64) -> Self {
+        Self { start, hashes: BTreeMap::new() }
+    }
+
+    /// Notes an item, and keeps the last `capacity` of them.
+    pub(crate) fn insert(&mut self, item: &Item, capacity: usize) {
+        if capacity == 0 {
+            self.start = item.origin.offset + 1;
+            return;
+        }
+
+        self.hashes.insert(item.origin.offset, hash(item));
+        while self.hashes.len() > capacity
+            && let Some((offset, _)) = self.hashes.pop_first()
+        {
+            self.start = self.start.max(offset + 1);
+        }
+    }
+
+    /// Whether the record at `offset` was sent to the item's document, if that is known. One that is yet to come was not.
+    pub(crate) fn has(&self, offset: i64, item: &Item) -> Option<bool> {
+        (offset >= self.start).then(|| self.hashes.get(&offset) == Some(&hash(item)))
+    }
+}
+
+fn hash(item: &Item) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(item.address())
+}
