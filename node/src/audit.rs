@@ -75,7 +75,9 @@ pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
                 }
             }
             for id in ended {
-                journal.lock().end_attempt(*id);
+                if !journal.lock().end_attempt(*id) {
+                    record(ended_elsewhere(principal, *peer, *id));
+                }
             }
         }
         AccessEvent::Authenticated { .. } | AccessEvent::Unenforced => {}
@@ -87,6 +89,13 @@ pub fn interrupted(attempt: Record) -> Record {
     let separator = if attempt.detail.is_empty() { "" } else { ": " };
     let detail = format!("the broker crashed during the request{separator}{}", attempt.detail);
     attempt.with_detail(detail)
+}
+
+/// The record that keeps another broker from recording a service's attempt as unknown.
+fn ended_elsewhere(service: &Principal, peer: IpAddr, attempt: i64) -> Record {
+    let mut record = Record::new(Interface::Kafka, service, peer, ApiKey::ReportAudit.name(), Outcome::Succeeded);
+    record.ended_attempt = Some(attempt);
+    record.on("Topic", AUDIT_TOPIC).with_detail("the end of a change that another broker may be waiting for")
 }
 
 /// Parses a service's record, which it has logged itself. It cannot pass one off as a broker's.

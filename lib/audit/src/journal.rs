@@ -40,9 +40,8 @@ pub struct Journal {
     store: Option<Box<dyn Store>>,
     /// The stored records of the requests in progress, by shard and call.
     in_progress: BTreeMap<(u16, u64), Vec<u64>>,
-    /// The records of other programs' changes in progress, by id, each with the period in which it has come.
+    /// The records of other programs' changes in progress, by id, each with its age in periods.
     attempts: BTreeMap<i64, (u64, Record)>,
-    period: u64,
     /// For each record of the batch that is being delivered, its id if it is stored.
     in_flight: Vec<Option<u64>>,
     dropped: u64,
@@ -64,7 +63,6 @@ impl Journal {
             store: None,
             in_progress: BTreeMap::new(),
             attempts: BTreeMap::new(),
-            period: 0,
             in_flight: Vec::new(),
             dropped: 0,
             warned: 0,
@@ -114,13 +112,31 @@ impl Journal {
         record.shorten();
         record.attempt = Some(id);
         let stored = self.store.as_mut().map(|store| store.add(&record));
-        self.attempts.insert(id, (self.period, Record { attempt: None, stored, ..record }));
+        self.attempts.insert(id, (0, Record { attempt: None, stored, ..record }));
     }
 
-    /// Drops an attempt whose outcome has been recorded.
-    pub fn end_attempt(&mut self, id: i64) {
-        if let Some((_, record)) = self.attempts.remove(&id) {
-            self.unstore(record.stored);
+    /// Drops an attempt whose outcome has been recorded. Returns whether it was held.
+    pub fn end_attempt(&mut self, id: i64) -> bool {
+        let Some((_, record)) = self.attempts.remove(&id) else { return false };
+        self.unstore(record.stored);
+        true
+    }
+
+    /// When the oldest attempt has begun, if any is held.
+    pub fn oldest_attempt_ms(&self) -> Option<i64> {
+        self.attempts.values().map(|(_, record)| record.time_ms).min()
+    }
+
+    /// Counts a period in which the attempts could have been ended, and publishes those that are overdue.
+    pub fn age_attempts(&mut self) {
+        for (age, _) in self.attempts.values_mut() {
+            *age += 1;
+        }
+
+        let overdue: Vec<_> = self.attempts.extract_if(.., |_, (age, _)| *age > ATTEMPT_PERIODS).collect();
+        for (_, (_, record)) in overdue {
+            line::write(&self.log, &record);
+            self.push(record);
         }
     }
 
@@ -149,11 +165,9 @@ impl Journal {
             self.publish(sum);
         }
 
-        self.period += 1;
-        let is_overdue = |_: &i64, (began, _): &mut (u64, Record)| self.period - *began > ATTEMPT_PERIODS;
-        for (_, (_, record)) in self.attempts.extract_if(.., is_overdue).collect::<Vec<_>>() {
-            line::write(&self.log, &record);
-            self.push(record);
+        // With a topic, the owner first looks there for their ends.
+        if self.backlog.is_none() {
+            self.age_attempts();
         }
         self.maybe_warn();
     }
@@ -241,13 +255,15 @@ mod tests {
             journal.begin_attempt(id, record);
         }
 
+        // The periods in which the topic is unavailable do not count.
         for _ in 0..ATTEMPT_PERIODS {
             journal.end_period();
+            journal.age_attempts();
         }
         assert_eq!(journal.pending(), 0);
 
-        journal.end_attempt(1);
-        journal.end_period();
+        assert!(journal.end_attempt(1));
+        journal.age_attempts();
         let published: Vec<_> = journal.next_batch().into_iter().map(|record| record.operation).collect();
         assert_eq!(published, ["Interrupted"]);
     }

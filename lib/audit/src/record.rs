@@ -43,6 +43,9 @@ pub struct Record {
     pub node: Option<i32>,
     /// The principal and address of the service that submitted it, as that broker authenticated them.
     pub reported_by: Option<String>,
+    /// The id of a service's attempt that has ended, for another broker that may still hold it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_attempt: Option<i64>,
     /// The id of the attempt that it stands for. Only the journal's store has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) attempt: Option<i64>,
@@ -115,6 +118,7 @@ impl Record {
             count: 1,
             node: None,
             reported_by: None,
+            ended_attempt: None,
             attempt: None,
             shard: None,
             stored: None,

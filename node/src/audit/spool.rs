@@ -284,7 +284,7 @@ mod tests {
         let mut restarted = journal_in(directory.path());
         restarted.end_attempt(1);
         for _ in 0..10 {
-            restarted.end_period();
+            restarted.age_attempts();
         }
         let published: Vec<_> = restarted.next_batch().iter().map(Record::to_json).collect();
         assert_eq!(published, [record("interrupted", Outcome::Unknown).to_json()]);

@@ -22,6 +22,7 @@ use highwater_wire::ErrorCode;
 use slog::{info, warn};
 use tokio::time::Instant;
 
+use super::audit_attempts;
 use super::rest::ProxyHost;
 use crate::host;
 
@@ -53,7 +54,9 @@ enum WriteError {
 pub(super) fn start(mut host: ProxyHost, journal: SharedJournal) -> io::Result<()> {
     host::start_thread("audit", move || async move {
         if host.brokers.images.wait_for(Option::is_some).await.is_ok() {
-            Writer::new(Rc::new(host)).run(journal).await;
+            let host = Rc::new(host);
+            let aging = audit_attempts::keep_aging(Rc::clone(&host), journal.clone());
+            tokio::join!(aging, Writer::new(host).run(journal));
         }
     })
 }

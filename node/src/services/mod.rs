@@ -3,6 +3,7 @@
 //! Schemas are foreign input for several large libraries. A panic on these threads therefore fails the requests in
 //! progress and restarts the registry, and does not end the broker.
 
+mod audit_attempts;
 mod audit_topic;
 mod authentication;
 mod connections;

@@ -39,8 +39,13 @@ def holds_attempt(broker):
     return any(record and record["interface"] == "sql" for record in stored.values())
 
 
+def outcomes(broker):
+    return [record["outcome"] for record in broker.records("--resource slow")]
+
+
 class LostHolder(unittest.TestCase):
     def test_a_change_that_has_ended_at_another_broker_is_not_also_unknown(self):
+        """The service has stopped before the holder returns, so only the topic can tell."""
         first = self.enterContext(AuditedBroker())
         first.add_user("root", f"Write --topic {TOPIC}")
         brokers = [first, *(self.enterContext(AuditedBroker(node, first)) for node in (2, 3))]
@@ -56,11 +61,9 @@ class LostHolder(unittest.TestCase):
             deletion.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
             self.assertEqual(request.getresponse().status, 200)
 
-        def outcomes(broker):
-            return [record["outcome"] for record in broker.records("--resource slow")]
-
         other = next(broker for broker in brokers if broker is not holder)
         wait_for("the outcome", lambda: outcomes(other))
+        server.stop()
         holder.start()
         wait_for("the end of the attempt", lambda: not holds_attempt(holder), seconds=120)
         self.assertEqual(outcomes(holder), ["succeeded"])

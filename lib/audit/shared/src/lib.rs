@@ -44,6 +44,12 @@ impl SharedJournal {
         self.0.queued.notify_one();
     }
 
+    /// See [`Journal::age_attempts`].
+    pub fn age_attempts(&self) {
+        self.lock().age_attempts();
+        self.0.queued.notify_one();
+    }
+
     /// Ends each period of summing on time.
     pub async fn keep_summing(self) {
         loop {

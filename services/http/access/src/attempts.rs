@@ -89,11 +89,6 @@ impl Attempts {
     }
 }
 
-/// A request that only ends attempts.
-pub(crate) fn withdrawal(ended: Vec<i64>) -> ReportAuditRequest {
-    ReportAuditRequest { records: Vec::new(), begun: Vec::new(), ended }
-}
-
 impl Unsent {
     fn is_empty(&self) -> bool {
         self.begun.is_empty() && self.ended.is_empty()

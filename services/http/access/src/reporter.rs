@@ -2,7 +2,7 @@
 //!
 //! Delivery is at least once: a batch whose response is lost is sent again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_audit::{Journal, Record};
@@ -14,19 +14,15 @@ use highwater_program::terminal::sanitize::one_line;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_wire::{ErrorCode, ReportAuditRequest};
 use slog::{Logger, info, warn};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::OpenError;
-use crate::attempts::{self, Attempts};
+use crate::attempts::Attempts;
 
 /// The pause after a failed submission.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long one broker may take before another is tried.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause between calls to a lost broker. After its return, it holds its attempts for a minute.
-const WITHDRAWAL_BACKOFF: Duration = Duration::from_secs(10);
-/// For how long a lost broker is awaited, to tell it that its attempts have ended.
-const WITHDRAWAL_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// A service's audit log. Its clones are the same log.
 #[derive(Clone, Debug)]
@@ -41,8 +37,8 @@ struct Submitter {
     keys: Config,
     /// With the broker that has last responded, which holds the attempts in progress.
     session: Option<(Session, Target)>,
-    /// By attempt in progress, the brokers that may hold it.
-    holders: BTreeMap<i64, BTreeSet<BrokerId>>,
+    /// The attempts in progress that were sent again, so that two brokers may hold them.
+    repeated: BTreeSet<i64>,
     /// The kind of the failure that was last logged, until a submission succeeds.
     logged: Option<std::mem::Discriminant<SubmitError>>,
     log: Logger,
@@ -70,7 +66,7 @@ impl Reporter {
 
         let Some(keys) = keys else { return Self { journal, attempts: None } };
         let attempts = Attempts::default();
-        let submitter = Submitter { keys, session: None, holders: BTreeMap::new(), logged: None, log: log.clone() };
+        let submitter = Submitter { keys, session: None, repeated: BTreeSet::new(), logged: None, log: log.clone() };
         tokio::task::spawn_local(submitter.run(journal.clone(), attempts.clone()));
         Self { journal, attempts: Some(attempts) }
     }
@@ -133,30 +129,7 @@ impl Submitter {
                 journal.lock().note_dropped(batch.len());
             }
             attempts.acknowledge(&request);
-            self.withdraw_elsewhere(&request.ended);
-        }
-    }
-
-    /// Ends attempts at the brokers that were lost meanwhile, which would record them as unknown after their return.
-    fn withdraw_elsewhere(&mut self, ended: &[i64]) {
-        let responder = self.session.as_ref().map(|(_, target)| target);
-        let mut by_broker = BTreeMap::<_, Vec<_>>::new();
-        for id in ended {
-            let holders = self.holders.remove(id).unwrap_or_default();
-            for holder in holders.into_iter().filter(|holder| responder != Some(&Target::Broker(*holder))) {
-                by_broker.entry(holder).or_default().push(*id);
-            }
-        }
-
-        for (broker, ended) in by_broker {
-            tokio::task::spawn_local(timeout(WITHDRAWAL_TIME_MAX, withdraw(self.keys.clone(), broker, ended)));
-        }
-    }
-
-    fn note_holder(&mut self, target: &Target, request: &ReportAuditRequest) {
-        let Target::Broker(broker) = target else { return };
-        for attempt in &request.begun {
-            self.holders.entry(attempt.id).or_default().insert(*broker);
+            self.repeated.retain(|id| !request.ended.contains(id));
         }
     }
 
@@ -172,6 +145,7 @@ impl Submitter {
                 SubmitError::Unsupported | SubmitError::Denied | SubmitError::Rejected(_) => return Err(error),
                 SubmitError::Unreachable(_) | SubmitError::Open(_) => sleep(RETRY_BACKOFF).await,
             }
+            self.repeated.extend(request.begun.iter().map(|attempt| attempt.id));
         }
 
         if self.logged.take().is_some() {
@@ -186,9 +160,10 @@ impl Submitter {
             None => (open(self.keys.clone()).await?, Target::Any),
         };
 
-        // The request may arrive although the call fails.
-        self.note_holder(&target, request);
-        let response = match session.call(target, request.clone()).await {
+        // A broker passes on an end whose attempt it does not hold, so the second one reaches the other holder.
+        let second_ends = request.ended.iter().filter(|id| self.repeated.contains(id));
+        let ended = request.ended.iter().chain(second_ends).copied().collect();
+        let response = match session.call(target, ReportAuditRequest { ended, ..request.clone() }).await {
             Ok(response) => response,
             // A new session may reach a broker that is already upgraded.
             Err(SessionError::Call(CallError::Unsupported(_))) => return Err(SubmitError::Unsupported),
@@ -198,7 +173,6 @@ impl Submitter {
         // The session keeps its other events until they are taken.
         while session.take_event().is_some() {}
         let responder = if response.node_id < 0 { Target::Any } else { Target::Broker(BrokerId(response.node_id)) };
-        self.note_holder(&responder, request);
         self.session = Some((session, responder));
 
         match response.error_code {
@@ -206,19 +180,6 @@ impl Submitter {
             code if code == ErrorCode::TopicAuthorizationFailed.code() => Err(SubmitError::Denied),
             code => Err(SubmitError::Rejected(code)),
         }
-    }
-}
-
-/// Retries until one broker has been told that these attempts have ended.
-async fn withdraw(keys: Config, broker: BrokerId, ended: Vec<i64>) {
-    let request = attempts::withdrawal(ended);
-    loop {
-        if let Ok(mut session) = open(keys.clone()).await
-            && session.call(Target::Broker(broker), request.clone()).await.is_ok()
-        {
-            return;
-        }
-        sleep(WITHDRAWAL_BACKOFF).await;
     }
 }
 
