@@ -124,6 +124,17 @@ def an_unrecognized_copy_stops_the_task(it: Capture) -> None:
     expect_hidden(it, "public.people")
 
 
+def a_copy_that_is_named_after_its_original_stops_a_new_connector(it: Capture) -> None:
+    """It was published with a warning, since it had existed at the first start."""
+    it.sql(f"{USERS}; CREATE TABLE users_old AS SELECT pin FROM users; CREATE TABLE all_users AS TABLE users")
+    it.start(KEYS)
+    it.expect_failure("public.users_old.pin may be a copy")
+    it.start({"column.exclude.list": "public.users.pin,public.users_old.pin"})
+    it.expect_failure("public.all_users.pin may be a copy")
+    it.start({"column.exclude.list": ".*pin"})
+    expect_hidden(it, "public.users_old", "public.all_users")
+
+
 def a_migration_or_a_reset_publishes_no_namesake(it: Capture) -> None:
     """A backfilled column was published, and so were a table with a similar name and, after a reset, any copy."""
     it.sql(f"{USERS}; CREATE TABLE shop (id int PRIMARY KEY, pin text)")
@@ -284,4 +295,5 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           the_snapshot_after_a_reset_is_a_repair, an_unrecognized_copy_stops_the_task,
           a_migration_or_a_reset_publishes_no_namesake, a_reset_does_not_publish_the_column_of_a_copy,
           an_archive_of_deleted_rows_stops_the_task, an_excluded_column_in_a_new_key_stops_the_task,
-          a_filter_that_backtracks_too_much_publishes_nothing]
+          a_filter_that_backtracks_too_much_publishes_nothing,
+          a_copy_that_is_named_after_its_original_stops_a_new_connector]

@@ -182,7 +182,7 @@ def exclusions_cover_partitions_or_are_rejected(it: Capture) -> None:
     it.sql("CREATE TABLE t_2 PARTITION OF t DEFAULT; INSERT INTO t VALUES (2, 2, 'hidden')")
     it.expect("t_2", [("c", 2)])
     assert rows_in_topic(it, "t_1") + rows_in_topic(it, "t_2") == [{"id": 1, "n": 1}, {"id": 2, "n": 2}]
-    it.expect_warnings("other", {"column.exclude.list", "published public.t_1.n"})
+    it.expect_warnings("other", {"column.exclude.list"})
 
 
 def a_new_connector_rejects_keys_that_are_not_logged(it: Capture) -> None:

@@ -6,8 +6,8 @@
 //! those that the original has lost.
 //!
 //! * A key has all its columns, so an excluded column of a new key counts as a namesake too.
-//! * The namesakes that exist at the first start are *accepted*. After a reset of the offsets none is, since the task
-//!   may have stopped at one.
+//! * The namesakes that exist at the first start are *accepted*, unless their table is named after the original. After a
+//!   reset of the offsets none is, since the task may have stopped at one.
 //! * A column that is left out only for its origin is *withheld*. A reset of the offsets would forget that origin.
 //! * Each of both has an offset.
 
@@ -40,6 +40,8 @@ pub struct Namesakes {
     warnings: Warnings,
     /// The plain entries of the exclude list, whose tables need not be captured.
     listed: ExcludedNames,
+    /// Whether the connector has published nothing before this task.
+    is_new: bool,
     known: RefCell<Known>,
 }
 
@@ -76,7 +78,10 @@ impl Namesakes {
         let mut listed = ExcludedNames::default();
         for entry in common.config.list("column.exclude.list").into_iter().filter(|entry| is_plain(entry)) {
             let origin = entry.trim().replace(r"\.", ".");
-            if let Some((_, name)) = origin.rsplit_once('.') {
+            // An entry without a namespace excludes nothing, and has a warning of its own.
+            if let Some((table, name)) = origin.rsplit_once('.')
+                && table.contains('.')
+            {
                 listed.insert(name, &origin);
             }
         }
@@ -89,7 +94,8 @@ impl Namesakes {
             known.withheld.extend(column_of(partition, WITHHELD));
             known.is_surveyed |= partition.fields().contains_key(SURVEYED);
         }
-        Self { prefix: common.prefix.clone(), warnings, listed, known: RefCell::new(known) }
+        let is_new = !offsets.contains_key(&common.partition());
+        Self { prefix: common.prefix.clone(), warnings, listed, is_new, known: RefCell::new(known) }
     }
 
     /// Whether a source partition is that of a noted column.
@@ -126,6 +132,7 @@ impl Namesakes {
 
         for table in tables.filter(|_| !was_reset) {
             let namesakes = self.find(&table, excluded).into_iter().map(|(column, _)| column);
+            let namesakes = namesakes.filter(|column| !self.is_new || !table.is_named_copy(common, column, excluded));
             let keys = table.key.iter().map(|name| format!("{}.{name}", table.table));
             let excluded_keys = keys.filter(|column| !common.columns.allows(column)).map(|column| in_key(&column));
 
@@ -158,7 +165,8 @@ impl Namesakes {
                 continue;
             }
 
-            if has_warned.is_none() && self.known.borrow().is_surveyed {
+            let is_surveyed = self.known.borrow().is_surveyed;
+            if has_warned.is_none() && (is_surveyed || table.is_named_copy(common, &column, excluded)) {
                 let entry = table.publish_entry(&column);
                 return Err(Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
                     .with_remedy(format_args!(
@@ -204,8 +212,7 @@ impl Namesakes {
                 let entry = table.publish_entry(&column);
                 return Err(Error::config(format_args!("the keys would have the excluded column {column}"))
                     .with_remedy(format_args!(
-                        "Exclude its table, choose another key with message.key.columns, or add {entry} to \
-                         column.publish.list."
+                        "Exclude its table, set message.key.columns, or add {entry} to column.publish.list."
                     )));
             }
         }
@@ -214,8 +221,7 @@ impl Namesakes {
 
     /// The qualified namesakes among a table's published columns, each with its origin.
     fn find(&self, table: &TableColumns<'_>, excluded: &ExcludedNames) -> Vec<(String, String)> {
-        let substitutes =
-            excluded.substitutes(&table.table, &table.all.iter().map(|name| name.to_lowercase()).collect());
+        let substitutes = excluded.substitutes(&table.table, &table.lowercase_names());
         // A generated column reveals only what its own table has.
         let may_be_copy = |name: &&&str| excluded.has_table(&table.table) || !table.generated.contains(name);
 
@@ -251,6 +257,17 @@ impl Namesakes {
 }
 
 impl TableColumns<'_> {
+    /// Whether the table is named after one in which a qualified column of it is excluded, as `users_backup` is.
+    fn is_named_copy(&self, common: &Common, column: &str, excluded: &ExcludedNames) -> bool {
+        let name = column.strip_prefix(&self.table).unwrap_or(column).trim_start_matches('.');
+        common.columns.excludes(&without_variant(column))
+            || excluded.has_original(&self.table, &self.lowercase_names(), &name.to_lowercase())
+    }
+
+    fn lowercase_names(&self) -> BTreeSet<String> {
+        self.all.iter().map(|name| name.to_lowercase()).collect()
+    }
+
     /// Whether `column.publish.list` has one of its qualified columns, also under an ancestor's name.
     fn is_published(&self, common: &Common, column: &str) -> bool {
         is_published(common, column) || self.inherited(column).any(|inherited| is_published(common, &inherited))

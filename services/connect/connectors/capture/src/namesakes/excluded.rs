@@ -55,6 +55,12 @@ impl ExcludedNames {
         self.originals.contains_key(table)
     }
 
+    /// Whether a column is excluded in another table that has a related name, and is similar.
+    pub(super) fn has_original(&self, table: &str, columns: &BTreeSet<String>, column: &str) -> bool {
+        let mut related = self.originals.iter().filter(|(name, _)| *name != table && have_related_names(name, table));
+        related.any(|(_, original)| original.excluded.contains_key(column) && original.resembles(columns, true))
+    }
+
     /// The columns that a table has in place of an excluded one of a similar table, with the origin of that.
     pub(super) fn substitutes(&self, table: &str, columns: &BTreeSet<String>) -> BTreeMap<String, String> {
         let mut substitutes = BTreeMap::new();
