@@ -63,17 +63,27 @@ def a_reset_stops_if_the_order_of_a_moved_key_was_deleted(it: Setting) -> None:
         it.search.call("DELETE", path)
         it.replay(name)
         for _ in range(2):
-            it.wait_for_status(name, "their order was deleted")
+            it.wait_for_status(name, "does not have their order")
             it.worker.call("POST", f"/connectors/{name}/tasks/0/restart")
 
-        it.start(name, {"behavior.on.deleted.index": "ignore"})
+        it.start(name, {"behavior.on.version.conflict": "ignore"})
         it.wait_for_commit(name, 3)
+
+
+def a_reset_stops_if_its_index_never_had_the_order_of_a_moved_key(it: Setting) -> None:
+    """Equal offsets claim nothing, and another index has no claims."""
+    for name, partitions, keys in ("tied", [1, 0], {}), ("mapped", [0, 0, 1], {"topic.index.map": "mapped:other"}):
+        move_key(it, name, [("k", partition) for partition in partitions])
+        it.start(name, keys)
+        it.replay(name)
+        it.wait_for_status(name, "does not have their order")
 
 
 def a_reset_tells_a_moved_key_from_an_edit_or_stops(it: Setting) -> None:
     """The other partition's slightly higher offset was taken for an edit, and the older record replaced its document."""
     move_key(it, "near", [("k", 0), ("edited", 0), ("a", 0), ("b", 1), ("b", 1), ("k", 1)])
-    it.search.call("PUT", "/near/_doc/edited", {"n": -1})
+    for key in "edited", "k":
+        it.search.call("PUT", f"/near/_doc/{key}", {"n": -1})
     it.start("near", MASK)
     it.replay("near")
     documents = {"k": {"n": 6}, "edited": {"n": 2}, "a": {"n": 3}, "b": {"n": 5}}
@@ -92,7 +102,7 @@ def a_reset_stops_at_a_document_with_too_many_edits(it: Setting) -> None:
     for count in range(70):
         it.search.call("PUT", "/counted/_doc/k", {"n": count})
     it.replay("counted")
-    it.wait_for_status("counted", "has edited its document too often")
+    it.wait_for_status("counted", "its document has many edits")
 
 
 def an_index_that_is_deleted_stops_the_task_until_a_replay(it: Setting) -> None:
@@ -157,6 +167,7 @@ TESTS = [
     a_reset_overwrites_the_edits_of_other_clients,
     a_moved_key_keeps_its_newest_record_in_any_order_of_replay,
     a_reset_stops_if_the_order_of_a_moved_key_was_deleted,
+    a_reset_stops_if_its_index_never_had_the_order_of_a_moved_key,
     a_reset_tells_a_moved_key_from_an_edit_or_stops,
     a_reset_stops_at_a_document_with_too_many_edits,
     an_index_that_is_deleted_stops_the_task_until_a_replay,

@@ -135,6 +135,17 @@ def a_copy_that_is_named_after_its_original_stops_a_new_connector(it: Capture) -
     expect_hidden(it, "public.users_old", "public.all_users")
 
 
+def a_named_copy_stops_without_a_stream_and_its_advice_covers_no_other(it: Capture) -> None:
+    """Only streamed tables counted as originals, and the advised entry published every copy of `users`."""
+    it.sql(f"""{USERS}; CREATE TABLE users_2 AS SELECT 'shown' pin;
+               CREATE TABLE "UsersArchive" AS SELECT pin AS pin_old FROM users""")
+    keys = {"column.exclude.list": ".*[.]users[.]pin", "snapshot.mode": "initial_only"}
+    it.start(keys)
+    it.expect_failure("add public.users_2.pin to column.publish.list")
+    it.start(keys | {"column.publish.list": "public.users_2.pin"})
+    it.expect_failure("public.UsersArchive.pin_old may be a copy")
+
+
 def a_migration_or_a_reset_publishes_no_namesake(it: Capture) -> None:
     """A backfilled column was published, and so were a table with a similar name and, after a reset, any copy."""
     it.sql(f"{USERS}; CREATE TABLE shop (id int PRIMARY KEY, pin text)")
@@ -296,4 +307,5 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_migration_or_a_reset_publishes_no_namesake, a_reset_does_not_publish_the_column_of_a_copy,
           an_archive_of_deleted_rows_stops_the_task, an_excluded_column_in_a_new_key_stops_the_task,
           a_filter_that_backtracks_too_much_publishes_nothing,
-          a_copy_that_is_named_after_its_original_stops_a_new_connector]
+          a_copy_that_is_named_after_its_original_stops_a_new_connector,
+          a_named_copy_stops_without_a_stream_and_its_advice_covers_no_other]

@@ -203,6 +203,54 @@ def a_late_row_without_a_key_is_sent_once(it: Setting) -> None:
     expect_notes(it, "crowded", ["first", "prompt", "late", "later"])
 
 
+def a_late_row_with_the_place_of_a_sent_one_is_sent(it: Setting) -> None:
+    """An update within the second of the insert was lost, and so was a row whose counter another one had."""
+    if it.is_postgres:
+        return
+    it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
+    it.sql("CREATE TABLE coarse (id int PRIMARY KEY, note text, at datetime NOT NULL)")
+    it.sql("CREATE TABLE parted (id int NOT NULL, line int, note text, PRIMARY KEY (id, line))")
+    it.sql("INSERT INTO coarse VALUES (1, 'new', '2020-01-01')")
+    it.sql("INSERT INTO parted VALUES (1, 2, 'prompt')")
+    keys = {"connection.user": "plain", "incrementing.column.name": "id"}
+    start(it, "coarse", keys | {"mode": "timestamp+incrementing", "timestamp.column.name": "at"})
+    start(it, "parted", keys)
+    it.source("joined", keys | {"mode": "incrementing", "query": "SELECT * FROM parted", "topic.prefix": "joined"})
+    for topic, note in ("coarse", "new"), ("parted", "prompt"), ("joined", "prompt"):
+        it.read_until(topic, note)
+
+    it.sql("UPDATE coarse SET note = 'paid'")
+    it.sql("INSERT INTO parted VALUES (1, 1, 'late')")
+    expect_notes(it, "coarse", ["new", "paid"])
+    expect_notes(it, "parted", ["prompt", "late"])
+    it.read_until("joined", "late")
+
+
+def a_move_to_the_primary_loses_no_late_row(it: Setting) -> None:
+    """The search for late rows ended while a transaction that the standby had hidden was still open."""
+    if not it.is_postgres:
+        return
+    it.create_events("promoted")
+    keys = {"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "promoted"}
+    with Standby(it.database) as standby, it.session() as slow:
+        slow.cursor().execute("SELECT 1")
+        it.sql("INSERT INTO promoted (note) VALUES ('prompt')")
+        it.source("promoted", keys | {"connection.url": standby.jdbc})
+        it.read_until("promoted", "prompt")
+
+        it.source("promoted", keys)
+        polls = set()
+
+        def has_polled() -> bool:
+            polls.update(it.sql("SELECT query_start FROM pg_stat_activity "
+                                "WHERE pid <> pg_backend_pid() AND query LIKE '%promoted%ORDER BY%'"))
+            return len(polls) > 3
+        wait_for("polls of the primary", has_polled)
+        slow.cursor().execute("INSERT INTO promoted (note) VALUES ('late')")
+        slow.commit()
+    expect_notes(it, "promoted", ["prompt", "late"])
+
+
 def volatile_rows_without_a_key_stop_where_transactions_are_hidden(it: Setting) -> None:
     """A late row repeated its neighbours, or was taken for one of them and lost."""
     if it.is_postgres:
@@ -359,5 +407,6 @@ CHECKS = [a_value_that_its_field_cannot_hold_is_an_error, microseconds_are_dropp
           a_written_row_is_awaited_without_a_privilege, a_row_that_appears_behind_the_offset_is_sent,
           a_volatile_column_neither_repeats_nor_skips_a_row, a_replica_loses_no_row_that_commits_late,
           a_timestamp_that_has_changed_since_its_offset_stops_the_task,
+          a_late_row_with_the_place_of_a_sent_one_is_sent, a_move_to_the_primary_loses_no_late_row,
           a_late_row_without_a_key_is_sent_once, a_view_that_changes_slowly_with_the_time_stops,
           volatile_rows_without_a_key_stop_where_transactions_are_hidden]

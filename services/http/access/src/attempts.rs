@@ -11,8 +11,10 @@ use highwater_wire::report_audit::AuditAttempt;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long a change waits for a broker to take its attempt. It may be the change that repairs the cluster.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a change waits for a broker to take its attempt. It outlasts the calls to two that do not respond.
+const BEGIN_TIME_MAX: Duration = Duration::from_secs(15);
+/// How long a stopping service waits for its last ends to be sent.
+const FLUSH_TIME_MAX: Duration = Duration::from_secs(2);
 /// The most attempts that wait for a broker, and the most of each kind in a request.
 const UNSENT_MAX: usize = 256;
 
@@ -41,7 +43,7 @@ impl Attempts {
             return None;
         }
         self.0.send_modify(|unsent| unsent.begun.push(AuditAttempt { id, record: record.to_json() }));
-        self.wait_until(|unsent| unsent.begun.iter().all(|attempt| attempt.id != id)).await;
+        self.wait_until(BEGIN_TIME_MAX, |unsent| unsent.begun.iter().all(|attempt| attempt.id != id)).await;
         Some(id)
     }
 
@@ -62,7 +64,7 @@ impl Attempts {
 
     /// Waits a short time for all to be sent.
     pub async fn flush(&self) {
-        self.wait_until(Unsent::is_empty).await;
+        self.wait_until(FLUSH_TIME_MAX, Unsent::is_empty).await;
     }
 
     /// A request with the oldest beginnings and ends. They stay until they are [acknowledged](Self::acknowledge).
@@ -83,9 +85,9 @@ impl Attempts {
         });
     }
 
-    async fn wait_until(&self, condition: impl FnMut(&Unsent) -> bool) {
+    async fn wait_until(&self, time_max: Duration, condition: impl FnMut(&Unsent) -> bool) {
         let mut changes = self.0.subscribe();
-        _ = timeout(WAIT_MAX, async { changes.wait_for(condition).await.is_ok() }).await;
+        _ = timeout(time_max, async { changes.wait_for(condition).await.is_ok() }).await;
     }
 }
 

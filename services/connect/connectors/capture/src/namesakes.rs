@@ -12,6 +12,7 @@
 //! * Each of both has an offset.
 
 mod excluded;
+mod names;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use highwater_connect_api::{
 };
 
 pub use self::excluded::ExcludedNames;
+use self::names::{phrases, stem, without_variant};
 use crate::{Common, is_plain};
 
 /// The fields of a source partition: that with the connector's prefix, and that with the column.
@@ -30,9 +32,8 @@ const ACCEPTED: Fields = ["published_by", "published_column"];
 const WITHHELD: Fields = ["withheld_by", "withheld_column"];
 /// The field of the partition whose offset says that the existing namesakes are accepted.
 const SURVEYED: &str = "surveyed_by";
-
-/// The endings by which people and migration tools name another version of a table or a column.
-const VERSION_SUFFIXES: [&str; 8] = ["_new", "_old", "_tmp", "_copy", "_bak", "_backup", "_gho", "_v"];
+/// For an excluded column that the survey has found in a key.
+const IN_KEY: Fields = [SURVEYED, "surveyed_key"];
 
 /// The namesakes that a connector knows.
 pub struct Namesakes {
@@ -61,6 +62,14 @@ pub struct TableColumns<'a> {
     pub generated: Vec<&'a str>,
 }
 
+/// A column that may have the values of its `origin`. Both are qualified.
+struct Namesake {
+    column: String,
+    origin: String,
+    /// Whether its table is named after that of the origin.
+    is_in_named_copy: bool,
+}
+
 /// Columns are qualified by their tables.
 #[derive(Default)]
 struct Known {
@@ -68,6 +77,7 @@ struct Known {
     /// With whether it has had its warning.
     accepted: BTreeMap<String, bool>,
     withheld: BTreeSet<String>,
+    in_keys: BTreeSet<String>,
     /// The offsets that are not yet in a batch.
     unstored: Vec<SourceOffset>,
 }
@@ -92,6 +102,7 @@ impl Namesakes {
                 known.accepted.insert(column, offset.get("warned").is_some_and(|warned| warned == true));
             }
             known.withheld.extend(column_of(partition, WITHHELD));
+            known.in_keys.extend(column_of(partition, IN_KEY));
             known.is_surveyed |= partition.fields().contains_key(SURVEYED);
         }
         let is_new = !offsets.contains_key(&common.partition());
@@ -131,15 +142,17 @@ impl Namesakes {
         }
 
         for table in tables.filter(|_| !was_reset) {
-            let namesakes = self.find(&table, excluded).into_iter().map(|(column, _)| column);
-            let namesakes = namesakes.filter(|column| !self.is_new || !table.is_named_copy(common, column, excluded));
-            let keys = table.key.iter().map(|name| format!("{}.{name}", table.table));
-            let excluded_keys = keys.filter(|column| !common.columns.allows(column)).map(|column| in_key(&column));
-
-            for column in namesakes.filter(|column| common.columns.allows(column)).chain(excluded_keys) {
+            let found = self.find(common, &table, excluded).into_iter();
+            let namesakes = found.filter(|found| !self.is_new || !found.is_in_named_copy).map(|found| found.column);
+            for column in namesakes.filter(|column| common.columns.allows(column)) {
                 if !self.known.borrow().accepted.contains_key(&column) {
                     self.accept(column, false);
                 }
+            }
+
+            let keys = table.key.iter().map(|name| format!("{}.{name}", table.table));
+            for column in keys.filter(|column| !common.columns.allows(column)) {
+                self.accept_in_key(column);
             }
         }
 
@@ -159,15 +172,14 @@ impl Namesakes {
         }
         self.check_key(common, table)?;
 
-        for (column, origin) in self.find(table, excluded) {
+        for Namesake { column, origin, is_in_named_copy } in self.find(common, table, excluded) {
             let has_warned = self.known.borrow().accepted.get(&column).copied();
             if has_warned == Some(true) || table.is_published(common, &column) {
                 continue;
             }
 
-            let is_surveyed = self.known.borrow().is_surveyed;
-            if has_warned.is_none() && (is_surveyed || table.is_named_copy(common, &column, excluded)) {
-                let entry = table.publish_entry(&column);
+            if has_warned.is_none() && (is_in_named_copy || self.known.borrow().is_surveyed) {
+                let entry = table.publish_entry(common, &column);
                 return Err(Error::config(format_args!("the column {column} may be a copy of the excluded {origin}"))
                     .with_remedy(format_args!(
                         "If it is, add it to column.exclude.list. Otherwise add {entry} to column.publish.list."
@@ -208,8 +220,8 @@ impl Namesakes {
 
         for name in table.key.iter().filter(|name| !table.published.contains(name)) {
             let column = format!("{}.{name}", table.table);
-            if !self.known.borrow().accepted.contains_key(&in_key(&column)) && !table.is_published(common, &column) {
-                let entry = table.publish_entry(&column);
+            if !self.known.borrow().in_keys.contains(&column) && !table.is_published(common, &column) {
+                let entry = table.publish_entry(common, &column);
                 return Err(Error::config(format_args!("the keys would have the excluded column {column}"))
                     .with_remedy(format_args!(
                         "Exclude its table, set message.key.columns, or add {entry} to column.publish.list."
@@ -219,18 +231,24 @@ impl Namesakes {
         Ok(())
     }
 
-    /// The qualified namesakes among a table's published columns, each with its origin.
-    fn find(&self, table: &TableColumns<'_>, excluded: &ExcludedNames) -> Vec<(String, String)> {
-        let substitutes = excluded.substitutes(&table.table, &table.lowercase_names());
+    /// The namesakes among a table's published columns.
+    fn find(&self, common: &Common, table: &TableColumns<'_>, excluded: &ExcludedNames) -> Vec<Namesake> {
+        if !common.config.is_set("column.exclude.list") {
+            return Vec::new();
+        }
+        let substitutes =
+            excluded.substitutes(&table.table, &table.all.iter().map(|name| name.to_lowercase()).collect());
         // A generated column reveals only what its own table has.
         let may_be_copy = |name: &&&str| excluded.has_table(&table.table) || !table.generated.contains(name);
 
         let mut namesakes = Vec::new();
         for name in table.published.iter().filter(may_be_copy) {
-            let replaced = substitutes.get(&name.to_lowercase());
-            let Some(origin) = excluded.origin_of(name).or(self.listed.origin_of(name)).or(replaced) else { continue };
+            let known = excluded.origin_of(name).or(self.listed.origin_of(name));
+            let named = table.named_origin(common, name, known);
+            let Some(origin) = named.as_ref().or(known).or(substitutes.get(&name.to_lowercase())) else { continue };
 
-            namesakes.push((format!("{}.{name}", table.table), origin.clone()));
+            let column = format!("{}.{name}", table.table);
+            namesakes.push(Namesake { column, origin: origin.clone(), is_in_named_copy: named.is_some() });
         }
         namesakes
     }
@@ -251,21 +269,32 @@ impl Namesakes {
         known.accepted.insert(column, has_warned);
     }
 
+    fn accept_in_key(&self, column: String) {
+        let known = &mut *self.known.borrow_mut();
+        let offset = Some(flag("surveyed", true));
+        known.unstored.push(SourceOffset { partition: self.partition(IN_KEY, &column), offset });
+        known.in_keys.insert(column);
+    }
+
     fn partition(&self, [prefix_field, field]: Fields, column: &str) -> SourcePartition {
         SourcePartition::new([(prefix_field, self.prefix.as_str()), (field, column)])
     }
 }
 
 impl TableColumns<'_> {
-    /// Whether the table is named after one in which a qualified column of it is excluded, as `users_backup` is.
-    fn is_named_copy(&self, common: &Common, column: &str, excluded: &ExcludedNames) -> bool {
-        let name = column.strip_prefix(&self.table).unwrap_or(column).trim_start_matches('.');
-        common.columns.excludes(&without_variant(column))
-            || excluded.has_original(&self.table, &self.lowercase_names(), &name.to_lowercase())
-    }
+    /// The excluded column with this name in a table after which this one is named, as `users_old` is after `users`.
+    ///
+    /// It asks only the exclude list, since the original need not be captured. A `known` origin adds its namespace.
+    fn named_origin(&self, common: &Common, column: &str, known: Option<&String>) -> Option<String> {
+        let (own_namespace, name) = self.table.split_once('.')?;
+        let namespaces = [own_namespace].into_iter().chain(known.and_then(|origin| origin.split('.').next()));
+        let tables = namespaces
+            .flat_map(|namespace| phrases(name).into_iter().map(move |phrase| format!("{namespace}.{phrase}")));
 
-    fn lowercase_names(&self) -> BTreeSet<String> {
-        self.all.iter().map(|name| name.to_lowercase()).collect()
+        let lowercase = column.to_lowercase();
+        let others = tables.filter(|table| *table != self.table);
+        let mut columns = others.flat_map(|table| [column, stem(&lowercase)].map(|column| format!("{table}.{column}")));
+        columns.find(|origin| common.columns.excludes(origin))
     }
 
     /// Whether `column.publish.list` has one of its qualified columns, also under an ancestor's name.
@@ -274,8 +303,8 @@ impl TableColumns<'_> {
     }
 
     /// An entry of that list that also covers the column in later partitions.
-    fn publish_entry(&self, column: &str) -> String {
-        self.inherited(column).min_by_key(String::len).unwrap_or_else(|| without_variant(column))
+    fn publish_entry(&self, common: &Common, column: &str) -> String {
+        self.inherited(column).min_by_key(String::len).unwrap_or_else(|| general_name(common, column))
     }
 
     fn inherited(&self, column: &str) -> impl Iterator<Item = String> {
@@ -284,27 +313,14 @@ impl TableColumns<'_> {
     }
 }
 
-/// The name under which an excluded column is accepted in a key.
-fn in_key(column: &str) -> String {
-    format!("{column} in the key")
-}
-
 fn is_published(common: &Common, column: &str) -> bool {
-    common.published_columns.iter().any(|pattern| pattern.selects(column) || pattern.selects(&without_variant(column)))
+    let general = general_name(common, column);
+    common.published_columns.iter().any(|pattern| pattern.selects(column) || pattern.selects(&general))
 }
 
-/// A name without what marks a partition or a version, as in `orders_2027_01` and `_orders_gho`.
-fn stem(name: &str) -> &str {
-    let name = name.trim_start_matches('_').trim_end_matches(|symbol: char| symbol.is_ascii_digit() || symbol == '_');
-    VERSION_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
-}
-
-/// A qualified column with the [`stem`] of its table.
-fn without_variant(column: &str) -> String {
-    match column.splitn(3, '.').collect::<Vec<_>>()[..] {
-        [namespace, table, name] => format!("{namespace}.{}.{name}", stem(table)),
-        _ => column.to_owned(),
-    }
+/// The name of a qualified column that stands for its variants too. Those of an excluded column may be its copies.
+fn general_name(common: &Common, column: &str) -> String {
+    Some(without_variant(column)).filter(|name| !common.columns.excludes(name)).unwrap_or_else(|| column.to_owned())
 }
 
 fn flag(name: &str, value: bool) -> Object {

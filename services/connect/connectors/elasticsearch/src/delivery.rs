@@ -180,10 +180,10 @@ impl BatchDelivery<'_> {
             return None;
         }
         if distance > EDITS_MAX {
-            if stored_offset < position.sent_end() || self.positions.may_be_from_other_partition(partition, stored) {
+            if stored_offset < position.sent_end() || self.positions.has_other_writer(partition, stored) {
                 self.warnings.skip(1, REPLAYED);
             } else {
-                self.reject_replayed(item, "another client has edited its document too often to be overwritten");
+                self.reject_replayed(item, "its document has many edits, or a later record of another partition");
             }
             return None;
         }
@@ -241,7 +241,7 @@ impl BatchDelivery<'_> {
             self.warnings.raise_lasting(WarningKind::WeakDelivery, &item.target, message);
         }
 
-        self.positions.note_claim(partition);
+        self.positions.note_claim(partition, stored);
         let version = Version::Offset(versions.claim(item.origin.offset, stored));
         Item { version, ..item }
     }

@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::bulk::{self, Item, ItemReply};
+use crate::bulk::{self, Item, ItemReply, Version};
 use crate::cluster::{Cluster, unexpected_response};
 use crate::sent_ids::SentIds;
 use crate::versions::Versions;
@@ -86,12 +86,12 @@ pub(crate) struct Position {
     /// The incarnations of the indices that have its records, by name.
     #[serde(default)]
     indices: BTreeMap<String, String>,
-    /// Whether it has claimed a document in this generation.
+    /// Whether it has claimed a document in this generation, which another partition may have written.
     #[serde(default)]
     has_claims: bool,
-    /// Whether it was reset after those claims had been deleted with their documents.
+    /// Whether a reset has met keys of several partitions, whose order the index does not have.
     #[serde(default)]
-    has_lost_claims: bool,
+    has_lost_order: bool,
 }
 
 impl Positions {
@@ -160,21 +160,22 @@ impl Positions {
     }
 
     /// Fails if a replay would have to order the records of one key in several partitions, unless that `is_accepted`.
-    pub(crate) fn check_lost_claims(&mut self, is_accepted: bool) -> Result<()> {
-        let is_alone = self.is_only_task && self.open.len() == 1;
-        for (partition, Entry { position, .. }) in &mut self.open {
-            position.has_lost_claims &= !is_accepted && !is_alone;
-            if position.has_lost_claims {
-                return Err(Error::config(format_args!(
-                    "{partition} shares keys with another partition or writer, and their order was deleted with the documents"
-                ))
-                .with_remedy(
-                    "Set behavior.on.deleted.index=ignore, and then produce the newest records of these keys again, as \
-                     a snapshot does.",
-                ));
-            }
+    pub(crate) async fn check_order(&mut self, cluster: &mut Cluster, is_accepted: bool) -> Result<()> {
+        for entry in self.open.values_mut().filter(|_| is_accepted) {
+            entry.position.has_lost_order = false;
         }
-        Ok(())
+        let Some((partition, _)) = self.open.iter().find(|(_, entry)| entry.position.has_lost_order) else {
+            return Ok(());
+        };
+
+        // The next run may not see the cause again.
+        let partition = partition.clone();
+        self.store(cluster, [&partition].into()).await?;
+        let cause = format!("{partition} shares keys with another partition, and the index does not have their order");
+        Err(Error::config(cause).with_remedy(
+            "Set behavior.on.version.conflict=ignore, and then produce the newest records of these keys again, as a \
+             snapshot does.",
+        ))
     }
 
     pub(crate) fn close(&mut self, partitions: &[TopicPartition]) {
@@ -248,20 +249,33 @@ impl Positions {
 
     /// Notes the document that a record names.
     pub(crate) fn note_item(&mut self, item: &Item) {
+        let Origin { partition, offset } = &item.origin;
+        let is_rewound = self.of(partition).is_rewound(*offset);
+        let mut others = self.open.iter().filter(|(other, _)| **other != **partition);
+        // Equal versions have met no conflict, so neither partition has claimed the document.
+        let is_tied = is_rewound && others.any(|(_, entry)| entry.sent_ids.has(*offset..=*offset, item) == Some(true));
+
         let capacity = if self.has_rewound { SENT_IDS_MAX / self.open.len() } else { 0 };
-        if let Some(Entry { sent_ids, .. }) = self.open.get_mut(&item.origin.partition) {
+        if let Some(Entry { position, sent_ids, .. }) = self.open.get_mut(partition) {
             sent_ids.insert(item, capacity);
+            position.has_lost_order |= is_tied && matches!(item.version, Version::Offset(_));
         }
     }
 
-    /// Whether another partition has written the item's document with the version `stored`, if that is known.
+    /// Whether a later record of another partition has written the item's document, if that is known. Edits may have
+    /// raised its version to `stored`.
     ///
     /// A record that is yet to be replayed does not count, since it will write the document again.
     pub(crate) fn is_from_other_partition(&self, item: &Item, stored: i64) -> Option<bool> {
         let own = &*item.origin.partition;
         let mut is_known = self.is_only_task || self.of(own).versions(own).is_own_claim(stored);
-        for (entry, offset) in self.possible_writers(own, stored) {
-            match entry.sent_ids.has(offset, item) {
+        for (entry, last) in self.other_writers(own, stored) {
+            let sent = &entry.position.sent;
+            let offsets = sent.start.max(item.origin.offset + 1)..=last.min(sent.end - 1);
+            if offsets.is_empty() {
+                continue;
+            }
+            match entry.sent_ids.has(offsets, item) {
                 Some(true) => return Some(true),
                 Some(false) => {}
                 None => is_known = false,
@@ -270,35 +284,38 @@ impl Positions {
         is_known.then_some(false)
     }
 
-    /// Whether any other partition of the connector can have written the version `stored`.
-    pub(crate) fn may_be_from_other_partition(&self, own: &TopicPartition, stored: i64) -> bool {
-        !self.is_only_task || self.possible_writers(own, stored).next().is_some()
+    /// Whether another open partition has sent a record with the version `stored`.
+    pub(crate) fn has_other_writer(&self, own: &TopicPartition, stored: i64) -> bool {
+        self.other_writers(own, stored).any(|(entry, offset)| entry.position.sent.contains(&offset))
     }
 
-    /// The other open partitions that have sent a record with this version, each with that record's offset.
-    fn possible_writers(&self, own: &TopicPartition, stored: i64) -> impl Iterator<Item = (&Entry, i64)> {
-        self.open.iter().filter(move |(partition, _)| *partition != own).filter_map(move |(partition, entry)| {
-            let offset = entry.position.versions(partition).offset_in(stored)?;
-            entry.position.sent.contains(&offset).then_some((entry, offset))
-        })
+    /// The other open partitions whose versions look like `stored`, each with the offset in it.
+    fn other_writers(&self, own: &TopicPartition, stored: i64) -> impl Iterator<Item = (&Entry, i64)> {
+        let others = self.open.iter().filter(move |(partition, _)| *partition != own);
+        others
+            .filter_map(move |(partition, entry)| Some((entry, entry.position.versions(partition).offset_in(stored)?)))
     }
 
     /// Notes the index that a record goes to.
-    pub(crate) fn note_index(&mut self, partition: &TopicPartition, name: &str, incarnation: &str) {
-        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return };
+    pub(crate) fn note_index(&mut self, origin: &Origin, name: &str, incarnation: &str) {
+        let Some(Entry { position, .. }) = self.open.get_mut(&origin.partition) else { return };
         if position.indices.get(name).is_some_and(|known| known == incarnation) {
             return;
         }
 
-        position.indices.insert(name.to_owned(), incarnation.to_owned());
+        let is_new = position.indices.insert(name.to_owned(), incarnation.to_owned()).is_none();
+        position.has_lost_order |= is_new && position.has_claims && position.is_rewound(origin.offset);
         if position.indices.len() > INDICES_MAX {
             position.indices.pop_first();
         }
     }
 
-    pub(crate) fn note_claim(&mut self, partition: &TopicPartition) {
+    /// Notes that a partition claims a document, unless only other clients can have given that the version `stored`.
+    pub(crate) fn note_claim(&mut self, partition: &TopicPartition, stored: i64) {
+        let is_own = self.of(partition).versions(partition).is_own_claim(stored);
+        let is_shared = !is_own && (!self.is_only_task || self.other_writers(partition, stored).next().is_some());
         if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
-            position.has_claims = true;
+            position.has_claims |= is_shared;
         }
     }
 
@@ -459,12 +476,20 @@ impl Position {
     }
 
     /// Notes that all records are read again, so a new index will lack none.
+    ///
+    /// With claims the indices stay noted, since no other has them.
     async fn note_reset(&mut self, cluster: &mut Cluster) -> Result<()> {
-        let indices = std::mem::take(&mut self.indices);
-        for (name, known) in indices.iter().filter(|_| self.has_claims && self.written > 0) {
+        let mut is_lost = false;
+        for (name, known) in self.indices.iter().filter(|_| self.has_claims) {
             let current = indices::describe(cluster, &name.as_str().into()).await?.incarnation;
             let is_deleted = current.is_none_or(|current| incarnation::is_deleted(known, &current));
-            self.has_lost_claims |= is_deleted || listing::is_empty(cluster, name).await?;
+            is_lost |= is_deleted || listing::is_empty(cluster, name).await?;
+        }
+
+        self.has_lost_order |= is_lost;
+        self.has_claims &= !is_lost;
+        if !self.has_claims {
+            self.indices.clear();
         }
         Ok(())
     }
@@ -476,7 +501,7 @@ impl Position {
         self.committed = Some(0);
         self.timestamp_max = None;
         self.has_claims = false;
-        self.has_lost_claims = false;
+        self.has_lost_order = false;
 
         let message = format_args!(
             "the offsets of {partition} are used again, because {cause}. Its records get higher versions and new \

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::RangeInclusive;
 
 use crate::bulk::Item;
 
@@ -37,9 +38,12 @@ impl SentIds {
         }
     }
 
-    /// Whether the record at `offset` was sent to the item's document, if that is known. One that is yet to come was not.
-    pub(crate) fn has(&self, offset: i64, item: &Item) -> Option<bool> {
-        (offset >= self.start).then(|| self.hashes.get(&offset) == Some(&hash(item)))
+    /// Whether a record at these offsets was sent to the item's document, if that is known. One that is yet to come was not.
+    pub(crate) fn has(&self, offsets: RangeInclusive<i64>, item: &Item) -> Option<bool> {
+        let is_known = *offsets.start() >= self.start;
+        let wanted = hash(item);
+        let is_found = self.hashes.range(offsets).any(|(_, hash)| *hash == wanted);
+        (is_found || is_known).then_some(is_found)
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Settings {
     pub on_invalid: Behavior,
     pub on_malformed: Behavior,
     pub on_conflict: Behavior,
+    /// Whether a replay goes on although the index does not have the order of a key's records.
+    pub accepts_conflicts: bool,
     pub request_items_max: usize,
     /// The size of documents at which a request takes no more.
     pub request_bytes: usize,
@@ -107,6 +109,7 @@ impl Settings {
             on_invalid: behavior(config, if config.boolean("drop.invalid.message") { "warn" } else { "fail" }),
             on_malformed: behavior(config, config.string("behavior.on.malformed.documents")),
             on_conflict: behavior(config, config.string("behavior.on.version.conflict")),
+            accepts_conflicts: matches!(config.string("behavior.on.version.conflict"), "ignore" | "warn"),
             request_items_max: limit(config, "batch.size"),
             request_bytes: limit(config, "bulk.size.bytes"),
         };

@@ -116,6 +116,8 @@ impl SearchSink {
             }
         }
 
+        self.positions.check_order(&mut self.cluster, self.settings.accepts_conflicts).await?;
+
         // A new generation makes deferred items obsolete.
         let Self { cluster, positions, settings, warnings, deferred, .. } = self;
         deferred.retain(|item| positions.of(&item.origin.partition).is_replay(item.origin.offset));
@@ -151,7 +153,7 @@ impl SearchSink {
             if self.positions.of(&origin.partition).has_lost(&target, incarnation) {
                 self.handle_deletion(record, &target)?;
             }
-            self.positions.note_index(&origin.partition, &target, incarnation);
+            self.positions.note_index(&origin, &target, incarnation);
         }
 
         let position = self.positions.of(&origin.partition);
@@ -228,7 +230,7 @@ impl Sink for SearchSink {
         Box::pin(async move {
             self.indices.clear();
             self.positions.open(&mut self.cluster, partitions, committed, topic_ids).await?;
-            self.positions.check_lost_claims(self.settings.ignores_deletions)?;
+            self.positions.check_order(&mut self.cluster, self.settings.accepts_conflicts).await?;
             Ok(SinkOffsets::new())
         })
     }

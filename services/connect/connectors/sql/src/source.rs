@@ -94,7 +94,7 @@ impl Connector for SqlSource {
             for altered in offsets {
                 let Some(offset) = &altered.offset else { continue };
                 let partition = &altered.partition;
-                if !["table", "query"].iter().any(|name| partition.fields().contains_key(*name)) {
+                if !["table", "query", sent::INPUT_FIELD].iter().any(|name| partition.fields().contains_key(*name)) {
                     return Err(Error::config(format_args!(
                         "the partition {partition} names neither a table nor a query"
                     )));

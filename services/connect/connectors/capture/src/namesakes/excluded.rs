@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::stem;
+use super::names::stem;
 
 /// The unqualified names that excluded columns have or had. Case is ignored.
 #[derive(Default)]
@@ -53,12 +53,6 @@ impl ExcludedNames {
     /// Whether a table has an excluded column.
     pub(super) fn has_table(&self, table: &str) -> bool {
         self.originals.contains_key(table)
-    }
-
-    /// Whether a column is excluded in another table that has a related name, and is similar.
-    pub(super) fn has_original(&self, table: &str, columns: &BTreeSet<String>, column: &str) -> bool {
-        let mut related = self.originals.iter().filter(|(name, _)| *name != table && have_related_names(name, table));
-        related.any(|(_, original)| original.excluded.contains_key(column) && original.resembles(columns, true))
     }
 
     /// The columns that a table has in place of an excluded one of a similar table, with the origin of that.

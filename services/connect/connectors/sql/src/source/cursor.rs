@@ -47,8 +47,15 @@ pub struct Order {
     has_ties: bool,
     pub counter: Option<String>,
     digest: Option<(usize, String)>,
-    signature: String,
+    /// The expression that tells apart rows with one place, or versions of a row, where late rows are looked for.
+    version: Option<String>,
+    /// Whether that or the digest is of all columns.
+    identifies_by_values: bool,
+    signature: Signature,
 }
+
+/// Two texts that change with what an order goes by: its timestamp, and whatever identifies the rows of one timestamp.
+pub type Signature = (String, String);
 
 impl Place {
     /// The place that stands for all rows of this one's timestamp.
@@ -58,7 +65,7 @@ impl Place {
 
     /// The first 64 bits of its digest, or 0.
     pub fn digest_prefix(&self) -> u64 {
-        self.digest.as_ref().and_then(|(_, hex)| u64::from_str_radix(hex.get(..16)?, 16).ok()).unwrap_or(0)
+        self.digest.as_ref().map_or(0, |(_, hex)| first_bits(hex))
     }
 }
 
@@ -118,7 +125,7 @@ impl Position {
 
 impl Order {
     /// Chooses and checks the columns to sort by. `names` are the table's qualified names; a query has none.
-    pub fn new(settings: &Settings, names: &[String], columns: &[Column]) -> Result<Self> {
+    pub fn new(settings: &Settings, names: &[String], columns: &[Column], finds_late_rows: bool) -> Result<Self> {
         let dialect = settings.dialect;
         let primary: Vec<_> = columns.iter().filter(|column| column.is_primary).collect();
         let counter = counter_column(settings, names, columns, &primary)?;
@@ -139,19 +146,44 @@ impl Order {
             Some(column) => !column.is_primary || primary.len() > 1,
             None => digest.is_some() && !is_keyed,
         };
+
+        // Two transactions can give one row the same second, and the later one may commit late.
+        let is_coarse = first.is_some_and(|column| matches!(column.class, Class::Timestamp { digits: ..3, .. }));
+        let identifies_by_values = timestamp.is_some() && (is_coarse || !is_keyed);
+        let identity = if identifies_by_values { columns.iter().collect() } else { primary };
+        let has_versions = finds_late_rows && is_keyed && (identifies_by_values || has_ties) && !identity.is_empty();
+        let version = has_versions.then(|| self::digest(dialect, &identity));
+
         let counter = counter.map(|column| reference(dialect, column));
-        let signature = counter.clone().unwrap_or_else(|| signature(&identity, settings.query.as_deref()));
-        Ok(Self { dialect, timestamp, is_local, is_keyed, has_ties, counter, digest, signature })
+        let query = settings.query.as_deref().filter(|_| identifies_by_values);
+        let time = timestamp.as_ref().map(|(expression, _)| expression.clone()).unwrap_or_default();
+        let signature = (time, signature(counter.as_deref(), &identity, query));
+        Ok(Self {
+            dialect,
+            timestamp,
+            is_local,
+            is_keyed,
+            has_ties,
+            counter,
+            digest,
+            version,
+            identifies_by_values,
+            signature,
+        })
     }
 
-    /// A text that changes with whatever orders the rows of one timestamp.
-    pub fn signature(&self) -> &str {
+    pub fn signature(&self) -> &Signature {
         &self.signature
     }
 
-    /// Whether a row's place depends on no other columns than its timestamp, its counter and its key.
-    pub fn is_keyed(&self) -> bool {
-        self.is_keyed
+    /// Whether a row with other values counts as another one.
+    pub fn identifies_by_values(&self) -> bool {
+        self.identifies_by_values
+    }
+
+    /// Whether rows with one place and one version can differ.
+    pub fn has_unequal_ties(&self) -> bool {
+        self.has_ties && self.counter.is_some() && self.version.is_none()
     }
 
     /// Whether two rows can have one place.
@@ -165,6 +197,12 @@ impl Order {
         self.digest.is_some() && !self.is_keyed
     }
 
+    /// A position without its timestamp, if that is left from another mode.
+    pub fn own_part_of(&self, position: &Position) -> Position {
+        let timestamp = position.place.timestamp.filter(|_| self.timestamp.is_some());
+        Position { place: Place { timestamp, ..position.place.clone() }, ..*position }
+    }
+
     /// Whether a place's digest is of other columns than this order's.
     pub fn has_other_digest(&self, place: &Place) -> bool {
         let width = |digest: &Option<(usize, String)>| digest.as_ref().map(|(width, _)| *width);
@@ -176,7 +214,7 @@ impl Order {
         self.timestamp.as_ref().filter(|_| self.is_local).map(|(expression, _)| expression.as_str())
     }
 
-    /// The query for the rows after `position` and within `bound`. Its last columns are the row's place.
+    /// The query for the rows after `position` and within `bound`. Its last columns are the row's place and version.
     pub fn query(&self, relation: &str, columns: &[Column], position: &Position, bound: Bound) -> String {
         self.select(relation, columns, position, self.below(bound))
     }
@@ -204,6 +242,7 @@ impl Order {
         // By number, since a name could be that of two selected columns.
         let numbers: Vec<_> = self.expressions().zip(list.len() + 1..).map(|(_, number)| number.to_string()).collect();
         let list: Vec<_> = list.iter().map(String::as_str).chain(self.expressions()).collect();
+        let list: Vec<_> = list.into_iter().chain(self.version.as_deref()).collect();
         let conditions = conditions.join(" AND ");
         format!("SELECT {} FROM {relation} WHERE {conditions} ORDER BY {}", list.join(", "), numbers.join(", "))
     }
@@ -228,6 +267,12 @@ impl Order {
         }
         place.digest = self.digest.as_ref().map(|(columns, _)| (*columns, next().to_owned()));
         Ok(place)
+    }
+
+    /// The version of such a row, or 0.
+    pub fn version(&self, row: &Row, width: usize) -> u64 {
+        let text = self.version.as_ref().and_then(|_| row.text(width + self.expressions().count()));
+        text.map_or(0, first_bits)
     }
 
     fn expressions(&self) -> impl Iterator<Item = &str> {
@@ -368,10 +413,14 @@ fn digest(dialect: Dialect, columns: &[&Column]) -> String {
     }
 }
 
-/// A hash of what a digest is computed from.
-fn signature(columns: &[&Column], query: Option<&str>) -> String {
+fn first_bits(digest: &str) -> u64 {
+    digest.get(..16).and_then(|hex| u64::from_str_radix(hex, 16).ok()).unwrap_or(0)
+}
+
+/// A hash of what identifies the rows of one timestamp.
+fn signature(counter: Option<&str>, columns: &[&Column], query: Option<&str>) -> String {
     let types: Vec<_> = columns.iter().map(|column| (&column.name, &column.type_name, &column.class)).collect();
-    let hash = ring::digest::digest(&ring::digest::SHA256, format!("{types:?} {query:?}").as_bytes());
+    let hash = ring::digest::digest(&ring::digest::SHA256, format!("{counter:?} {types:?} {query:?}").as_bytes());
     hex::encode(&hash.as_ref()[..8])
 }
 
@@ -405,7 +454,7 @@ mod tests {
         let at = Column::new("at", Class::Timestamp { digits: 6, is_zoned: false });
         let id = Column { is_primary: true, ..Column::new("id", Class::Integer(32)) };
         let columns = [id, at].map(|column| Column { is_nullable: false, ..column });
-        let order = Order::new(&Settings::new(&config, &Access::OPERATOR).unwrap(), &[], &columns).unwrap();
+        let order = Order::new(&Settings::new(&config, &Access::OPERATOR).unwrap(), &[], &columns, false).unwrap();
         let bound = Bound { timestamp: sql::parse_timestamp(bound).unwrap(), counter: Some(9) };
         let query = order.query("x t", &columns, &position(offset).unwrap(), bound);
         let noise = ["t.", "\"", ".000000", "1970-01-01 ", " AND id IS NOT NULL"];

@@ -22,6 +22,7 @@ use super::decode::Decoder;
 use super::horizon::{self, Bound, Horizon};
 use super::keyless::Checksum;
 use super::recent::{Past, RecentRows};
+use super::sent::RowIds;
 use super::settings::Settings;
 use super::tables;
 use super::uncommitted::{self, WrittenPlaces};
@@ -153,10 +154,12 @@ impl Reader {
         }
 
         for (input, scan) in self.inputs.iter_mut().zip(scans) {
-            let late =
-                input.read_late(&scan, !self.has_late_rows, &mut self.connection, &self.settings, &self.batches).await;
+            // A transaction that a former standby has hidden may still be open.
+            let is_settled = input.position.place.timestamp.is_none_or(|read| read < scan.bound.timestamp);
+            let is_last = !self.has_late_rows && is_settled;
+            let late = input.read_late(&scan, is_last, &mut self.connection, &self.settings, &self.batches).await;
             late.map_err(|error| input.locate(error, &self.settings))?;
-            if let Some(recent) = input.recent.take_if(|_| !self.has_late_rows) {
+            if let Some(recent) = input.recent.take_if(|_| is_last) {
                 let offsets = [input.take_offsets(&self.settings), recent.sent.into_deletions()].concat();
                 send(&self.batches, SourceBatch { offsets, ..SourceBatch::default() }).await;
             }
@@ -260,7 +263,7 @@ impl Input {
             None => connection.describe(&self.relation).await?,
         };
         let names = self.table.as_ref().map(|table| tables::qualified_names(table, settings)).unwrap_or_default();
-        let order = Order::new(settings, &names, &columns)?;
+        let order = Order::new(settings, &names, &columns, self.recent.is_some())?;
         self.prepare_resumption(&order, connection, settings).await?;
 
         let decoder = match self.decoder.take().filter(|decoder| decoder.columns == columns) {
@@ -313,15 +316,9 @@ impl Input {
         batches: &Sender<SourceBatch>,
     ) -> Result<()> {
         let Some(recent) = &mut self.recent else { return Ok(()) };
-        let may_be_volatile = settings.reads_derived_rows && order.digests_whole_rows();
-        if may_be_volatile && is_last {
-            // The operator may have changed the server because of volatile rows, so only their numbers count.
-            recent.signature = None;
-        }
-
         let (relation, position) = (self.relation.clone(), self.position.clone());
         let past = Past { relation: &relation, order, position: &position };
-        let Some(start) = recent.find_late(past, may_be_volatile && !is_last, connection).await? else {
+        let Some(start) = recent.find_late(past, settings.reads_derived_rows, is_last, connection).await? else {
             return Ok(());
         };
 
@@ -329,9 +326,9 @@ impl Input {
         let mut batch = SourceBatch::default();
         let mut bytes = 0;
         while let Some(found) = rows.next().await? {
-            let is_late = |recent: &&mut RecentRows| !recent.sent.contains(&found.place, found.rank);
+            let is_late = |recent: &&mut RecentRows| !recent.sent.contains(found.id);
             let Some(recent) = self.recent.as_mut().filter(is_late) else { continue };
-            recent.sent.insert(&found.place, found.rank);
+            recent.sent.insert(&found.place, found.id);
             bytes += decoder.size(&found.row);
             self.add_record(&found.row, decoder, settings, &mut batch);
 
@@ -411,6 +408,7 @@ impl Input {
         let mut bytes = 0;
         let mut last_place = resumed_place.clone();
         let mut rows_at_place = 0;
+        let mut ids = RowIds::default();
         while let Some(row) = rows.next().await? {
             let place = order.place(&row, decoder.columns.len())?;
             if let Some(written) = &mut written
@@ -442,7 +440,7 @@ impl Input {
             last_place = place;
             rows_at_place = if is_boundary { 1 } else { rows_at_place + 1 };
             if let Some(recent) = &mut self.recent {
-                recent.sent.insert(&last_place, (rows_at_place - 1).try_into().unwrap_or(usize::MAX));
+                recent.sent.insert(&last_place, ids.next(&last_place, order.version(&row, decoder.columns.len())));
             }
             if rows_at_place > rows_to_skip || last_place != resumed_place {
                 bytes += decoder.size(&row);

@@ -5,14 +5,14 @@
 //!
 //! A place is a row's sort key, and a position is the place up to which rows are read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use highwater_connect_api::{Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition};
 use serde_json::json;
 
-use super::cursor::{Order, Place, Position};
-use super::sent::{Fingerprint, SentRows};
+use super::cursor::{Order, Place, Position, Signature};
+use super::sent::{Fingerprint, RowId, RowIds, SentRows};
 use super::volatile;
 use crate::database::{Column, Connection, Row, Rows};
 
@@ -27,8 +27,8 @@ const OFFSET_FIELD: &str = "recent_rows_range";
 /// The search for late rows in one input.
 pub struct RecentRows {
     pub sent: SentRows,
-    /// The [signature](Order::signature) of the order that the places are from, unless they may have changed in it.
-    pub signature: Option<String>,
+    /// That of the order which the places are from. `None` before the first poll.
+    signature: Option<Signature>,
     next_comparison: Instant,
 }
 
@@ -45,15 +45,22 @@ pub struct PastRows<'a> {
     rows: Rows<'a>,
     past: Past<'a>,
     width: usize,
-    last_place: Place,
-    rows_at_place: usize,
+    ids: RowIds,
 }
 
 pub struct PastRow {
     pub row: Row,
     pub place: Place,
-    /// How many rows with the same place precede it.
-    pub rank: usize,
+    pub id: RowId,
+}
+
+/// How an input's rows differ from those that were sent.
+#[derive(Default)]
+struct Comparison {
+    /// How many rows with each fingerprint were sent, and still exist.
+    remaining: BTreeMap<Fingerprint, usize>,
+    unsent: BTreeSet<Fingerprint>,
+    first_unsent: Option<Place>,
 }
 
 impl RecentRows {
@@ -86,83 +93,102 @@ impl RecentRows {
     }
 
     /// Compares the places with the input's if that is due. Returns the position before the first row that was not sent.
+    ///
+    /// `is_derived` for a query or a view, and `is_last` once the server hides no transaction that could write there.
     pub async fn find_late(
         &mut self,
         past: Past<'_>,
-        may_be_volatile: bool,
+        is_derived: bool,
+        is_last: bool,
         connection: &mut Connection,
     ) -> Result<Option<Position>> {
-        self.sent.is_keyed = past.order.is_keyed();
-        if self.signature.as_deref() != Some(past.order.signature()) {
+        if self.signature.as_ref() != Some(past.order.signature()) {
             self.adopt_order(past, connection).await?;
         }
-        if Instant::now() < self.next_comparison || self.sent.floor == *past.position {
+        if (Instant::now() < self.next_comparison && !is_last) || self.sent.floor == *past.position {
             return Ok(None);
         }
 
         let start = Instant::now();
-        let (remaining, late) = self.compare(past, connection).await?;
+        let comparison = self.compare(past, connection).await?;
         self.next_comparison = Instant::now() + start.elapsed() * PAUSE_FACTOR;
-        if may_be_volatile && !late.is_empty() {
-            let read = async |connection: &mut Connection| Ok(self.compare(past, connection).await?.1);
-            volatile::check(past.relation, &late, read, connection).await?;
+
+        if is_derived && self.is_volatile(past, &comparison, connection).await? {
+            // The operator may have changed the server because of these rows, so only their numbers count.
+            return if is_last { self.adopt_order(past, connection).await } else { Err(volatile::error()) };
         }
 
         // A row that was deleted must not count for a late one with the same place.
-        self.sent.counts = remaining;
-        Ok(late.into_iter().next().map(|place| Position { place, rows_read: Some(0) }))
+        self.sent.counts = comparison.remaining;
+        if past.order.has_unequal_ties() && !comparison.unsent.is_empty() {
+            // Nothing tells which of them is the late one.
+            self.sent.remove(&comparison.unsent);
+        }
+        Ok(comparison.first_unsent.map(before))
     }
 
-    /// The input's rows: how many of each place were sent, and the places of the others.
-    async fn compare(
-        &self,
-        past: Past<'_>,
-        connection: &mut Connection,
-    ) -> Result<(BTreeMap<Fingerprint, usize>, Vec<Place>)> {
+    async fn compare(&self, past: Past<'_>, connection: &mut Connection) -> Result<Comparison> {
         let mut rows = past.read(&self.sent.floor, &[], connection).await?;
-        let mut remaining = BTreeMap::new();
-        let mut unknown = Vec::new();
-        while let Some(PastRow { place, rank, .. }) = rows.next().await? {
-            if self.sent.contains(&place, rank) {
-                remaining.insert(Fingerprint::of(&place), rank + 1);
-            } else if unknown.len() < PLACES_MAX && !self.sent.floor.covers(&place) {
-                unknown.push(place);
+        let mut comparison = Comparison::default();
+        while let Some(PastRow { place, id, .. }) = rows.next().await? {
+            if self.sent.contains(id) {
+                comparison.remaining.insert(id.fingerprint, id.rank + 1);
+            } else if comparison.unsent.len() < PLACES_MAX && !self.sent.floor.covers(&place) {
+                comparison.unsent.insert(id.fingerprint);
+                comparison.first_unsent.get_or_insert(place);
             }
         }
-        Ok((remaining, unknown))
+        Ok(comparison)
     }
 
-    /// Takes the places that the rows have now, as with other columns. A timestamp that has gained a row is sent again.
-    async fn adopt_order(&mut self, past: Past<'_>, connection: &mut Connection) -> Result<()> {
+    /// Whether rows that were sent have other values now, because of the clock.
+    async fn is_volatile(&self, past: Past<'_>, found: &Comparison, connection: &mut Connection) -> Result<bool> {
+        let gone = self.sent.counts.keys().filter(|row| !found.remaining.contains_key(row));
+        if !past.order.identifies_by_values() || !volatile::is_replaced(gone, found.unsent.iter()) {
+            return Ok(false);
+        }
+
+        let read_unsent = async |connection: &mut Connection| Ok(self.compare(past, connection).await?.unsent);
+        volatile::follows_clock(past.relation, &found.unsent, read_unsent, connection).await
+    }
+
+    /// Takes the fingerprints that the rows have now, as with other columns. Only the timestamps that have gained a row
+    /// stay unsent, and the position before the first is returned.
+    async fn adopt_order(&mut self, past: Past<'_>, connection: &mut Connection) -> Result<Option<Position>> {
+        let signature = past.order.signature();
+        let keeps_timestamps = self.signature.replace(signature.clone()).is_some_and(|old| old.0 == signature.0);
+        let counts = std::mem::take(&mut self.sent.counts);
+        self.sent.clear();
+        self.next_comparison = Instant::now();
+        if !keeps_timestamps {
+            self.sent.floor = past.order.own_part_of(past.position);
+            return Ok(None);
+        }
+        if self.sent.floor.place.timestamp.is_some() {
+            self.sent.floor = Position { place: self.sent.floor.place.whole_timestamp(), rows_read: None };
+        }
+
         let mut timestamps = BTreeMap::<_, (usize, Vec<_>)>::new();
-        for (row, count) in &self.sent.counts {
+        for (row, count) in counts {
             timestamps.entry(row.timestamp).or_default().0 += count;
         }
 
-        let floor = &mut self.sent.floor;
-        if floor != past.position {
-            if floor.place.timestamp.is_some() {
-                *floor = Position { place: floor.place.whole_timestamp(), rows_read: None };
-            }
-
-            let mut rows = past.read(floor, &[], connection).await?;
-            while let Some(PastRow { place, rank, .. }) = rows.next().await? {
-                if let Some((count, found)) = timestamps.get_mut(&Fingerprint::of(&place).timestamp)
-                    && found.len() <= *count
-                {
-                    found.push((place, rank));
+        let mut first_grown = None;
+        let mut rows = past.read(&self.sent.floor, &[], connection).await?;
+        while let Some(PastRow { place, id, .. }) = rows.next().await? {
+            match timestamps.get_mut(&id.fingerprint.timestamp) {
+                Some((count, found)) if found.len() < *count => found.push((place, id)),
+                _ => {
+                    timestamps.remove(&id.fingerprint.timestamp);
+                    first_grown.get_or_insert_with(|| Position { place, rows_read: None }.before_timestamp());
                 }
             }
         }
 
-        self.sent.clear();
-        let intact = timestamps.into_values().filter(|(count, found)| found.len() <= *count);
-        for (place, rank) in intact.flat_map(|(_, found)| found) {
-            self.sent.insert(&place, rank);
+        for (place, id) in timestamps.into_values().flat_map(|(_, found)| found) {
+            self.sent.insert(&place, id);
         }
-        self.signature = Some(past.order.signature().to_owned());
-        self.next_comparison = Instant::now();
-        Ok(())
+        Ok(first_grown)
     }
 }
 
@@ -176,7 +202,7 @@ impl<'a> Past<'a> {
     ) -> Result<PastRows<'a>> {
         let query = self.order.query_up_to(self.relation, columns, start, &self.position.place);
         let rows = connection.stream(&query).await?;
-        Ok(PastRows { rows, past: self, width: columns.len(), last_place: Place::default(), rows_at_place: 0 })
+        Ok(PastRows { rows, past: self, width: columns.len(), ids: RowIds::default() })
     }
 }
 
@@ -188,11 +214,13 @@ impl PastRows<'_> {
                 continue;
             }
 
-            let rank = if place == self.last_place { self.rows_at_place } else { 0 };
-            self.last_place.clone_from(&place);
-            self.rows_at_place = rank + 1;
-            return Ok(Some(PastRow { row, place, rank }));
+            let id = self.ids.next(&place, self.past.order.version(&row, self.width));
+            return Ok(Some(PastRow { row, place, id }));
         }
         Ok(None)
     }
+}
+
+fn before(place: Place) -> Position {
+    Position { place, rows_read: Some(0) }
 }

@@ -5,7 +5,7 @@
 //! * Every row that was sent is on a page, unless the *floor* covers it.
 //! * A page that is lost repeats rows, and skips none. So the offsets need not be stored together.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Object, SourceOffset, SourceOffsets, SourcePartition};
 use serde_json::json;
@@ -13,16 +13,17 @@ use serde_json::json;
 use super::cursor::{Place, Position};
 
 const PAGE_ROWS: usize = 500;
-/// The field that a page's partition has besides those of its input.
+/// The most versions at one place that are ranked together.
+const TIES_MAX: usize = 100_000;
+/// The fields of a page's partition. It has none of its input's, so that no script takes it for that.
+pub const INPUT_FIELD: &str = "recent_rows_of";
 const PAGE_FIELD: &str = "recent_rows_page";
 
 /// The last rows that were sent from one input.
 pub struct SentRows {
     /// Rows up to here are forgotten.
     pub floor: Position,
-    /// Whether a row's place stays when its other columns change.
-    pub is_keyed: bool,
-    /// How many rows each place has.
+    /// How many rows each fingerprint has.
     pub counts: BTreeMap<Fingerprint, usize>,
     input: SourcePartition,
     pages: Vec<Page>,
@@ -31,11 +32,27 @@ pub struct SentRows {
     current: usize,
 }
 
-/// A place with only the first 64 bits of its digest.
+/// A row's timestamp, and 64 bits of the rest of its place and of its version.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fingerprint {
     pub timestamp: i64,
     tie_breaker: i64,
+}
+
+/// A row of a query.
+#[derive(Clone, Copy)]
+pub struct RowId {
+    pub fingerprint: Fingerprint,
+    /// How many rows with the same fingerprint precede it.
+    pub rank: usize,
+}
+
+/// Gives the rows of one query their ids.
+#[derive(Default)]
+pub struct RowIds {
+    place: Place,
+    /// The rows so far at that place.
+    counts: BTreeMap<Fingerprint, usize>,
 }
 
 #[derive(Default)]
@@ -58,31 +75,39 @@ impl SentRows {
         }
 
         let pages_max = capacity.div_ceil(PAGE_ROWS) + 1;
-        Self { floor, is_keyed: true, counts, input: input.clone(), pages, pages_max, current: 0 }
+        Self { floor, counts, input: input.clone(), pages, pages_max, current: 0 }
     }
 
-    /// Whether a row was sent. `rank` is the number of rows with the same place that precede it.
-    pub fn contains(&self, place: &Place, rank: usize) -> bool {
-        self.counts.get(&Fingerprint::of(place)).is_some_and(|count| *count > rank)
+    /// Whether a row was sent.
+    pub fn contains(&self, id: RowId) -> bool {
+        self.counts.get(&id.fingerprint).is_some_and(|count| *count > id.rank)
     }
 
     /// Notes that a row is sent. Only rows up to its place can be forgotten for it.
-    pub fn insert(&mut self, place: &Place, rank: usize) {
-        if self.floor.covers(place) || self.contains(place, rank) {
+    pub fn insert(&mut self, place: &Place, id: RowId) {
+        if self.floor.covers(place) || self.contains(id) {
             return;
         }
         if self.pages.get(self.current).is_none_or(Page::is_full) {
             self.current = self.find_free_page(place);
         }
 
-        let row = Fingerprint::of(place);
         let page = &mut self.pages[self.current];
-        page.rows.push(row);
+        page.rows.push(id.fingerprint);
         page.is_stored = false;
         if *place > page.last {
             page.last.clone_from(place);
         }
-        *self.counts.entry(row).or_default() += 1;
+        *self.counts.entry(id.fingerprint).or_default() += 1;
+    }
+
+    /// Forgets the rows with these fingerprints.
+    pub fn remove(&mut self, rows: &BTreeSet<Fingerprint>) {
+        self.counts.retain(|row, _| !rows.contains(row));
+        for page in self.pages.iter_mut().filter(|page| page.rows.iter().any(|row| rows.contains(row))) {
+            page.rows.retain(|row| !rows.contains(row));
+            page.is_stored = false;
+        }
     }
 
     /// Forgets all rows.
@@ -125,17 +150,25 @@ impl SentRows {
             self.counts.remove(row);
         }
         if !self.floor.covers(&last) {
-            // A digest of all columns can change, so it cannot divide the rows of a timestamp.
-            self.floor = Position { place: if self.is_keyed { last } else { last.whole_timestamp() }, rows_read: None };
+            self.floor = Position { place: last, rows_read: None };
         }
         number
     }
 }
 
-impl Fingerprint {
-    pub fn of(place: &Place) -> Self {
-        let tie_breaker = place.counter.unwrap_or_else(|| place.digest_prefix().cast_signed());
-        Self { timestamp: place.timestamp.unwrap_or(0), tie_breaker }
+impl RowIds {
+    /// The id of the query's next row.
+    pub fn next(&mut self, place: &Place, version: u64) -> RowId {
+        if *place != self.place || self.counts.len() >= TIES_MAX {
+            self.place.clone_from(place);
+            self.counts.clear();
+        }
+
+        let tie_breaker = place.counter.unwrap_or_else(|| place.digest_prefix().cast_signed()) ^ version.cast_signed();
+        let fingerprint = Fingerprint { timestamp: place.timestamp.unwrap_or(0), tie_breaker };
+        let count = self.counts.entry(fingerprint).or_default();
+        *count += 1;
+        RowId { fingerprint, rank: *count - 1 }
     }
 }
 
@@ -173,7 +206,7 @@ impl Page {
 }
 
 fn page_partition(input: &SourcePartition, number: usize) -> SourcePartition {
-    SourcePartition::new(input.fields().into_iter().chain([(PAGE_FIELD.to_owned(), json!(number))]))
+    SourcePartition::new([(INPUT_FIELD, json!(input.to_string())), (PAGE_FIELD, json!(number))])
 }
 
 #[cfg(test)]
@@ -182,6 +215,10 @@ mod tests {
 
     fn at(counter: i64) -> Place {
         Place { counter: Some(counter), ..Place::default() }
+    }
+
+    fn id(counter: i64) -> RowId {
+        RowIds::default().next(&at(counter), 0)
     }
 
     fn load(offsets: &SourceOffsets) -> SentRows {
@@ -193,13 +230,13 @@ mod tests {
         let mut sent = load(&SourceOffsets::new());
         let mut offsets = SourceOffsets::new();
         for counter in (1..=4200).filter(|counter| *counter != 3500) {
-            sent.insert(&at(counter), 0);
+            sent.insert(&at(counter), id(counter));
             offsets.extend(sent.take_offsets().into_iter().map(|page| (page.partition, page.offset.unwrap())));
         }
         assert_eq!((sent.floor.place, offsets.len()), (at(3000), 3));
 
         let successor = load(&offsets);
-        let unknown: Vec<_> = (3001..=4200).filter(|counter| !successor.contains(&at(*counter), 0)).collect();
+        let unknown: Vec<_> = (3001..=4200).filter(|counter| !successor.contains(id(*counter))).collect();
         assert_eq!(unknown, [3500]);
     }
 
@@ -207,14 +244,14 @@ mod tests {
     fn late_rows_raise_the_floor_over_no_row_that_follows_them() {
         let mut sent = load(&SourceOffsets::new());
         for counter in 10_001..=11_500 {
-            sent.insert(&at(counter), 0);
+            sent.insert(&at(counter), id(counter));
         }
 
         for counter in 1..=10_000 {
-            sent.insert(&at(counter), 0);
+            sent.insert(&at(counter), id(counter));
             assert!(!sent.floor.covers(&at(counter + 1)));
         }
-        assert!(sent.contains(&at(10_001), 0));
+        assert!(sent.contains(id(10_001)));
         assert_eq!(sent.pages.len(), 4);
     }
 }
