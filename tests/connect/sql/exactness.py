@@ -188,7 +188,7 @@ def a_late_row_without_a_key_is_sent_once(it: Setting) -> None:
     it.sql("GRANT SELECT ON shop.* TO plain@'127.0.0.1' IDENTIFIED BY 'secret'")
     it.sql("INSERT INTO crowded (note, at) VALUES ('first', '2020-01-01')")
     it.source("crowded", {"mode": "timestamp", "timestamp.column.name": "at", "connection.user": "plain",
-                          "query": "SELECT note, at FROM crowded", "topic.prefix": "crowded"})
+                          "query": "SELECT * FROM crowded", "topic.prefix": "crowded"})
     it.read_until("crowded", "first")
     it.sql("INSERT INTO crowded (note) VALUES ('prompt')")
     it.read_until("crowded", "prompt")
@@ -198,6 +198,7 @@ def a_late_row_without_a_key_is_sent_once(it: Setting) -> None:
     it.worker.call("PUT", "/connectors/crowded/stop")
     it.worker.wait_for_tasks("crowded", count=0)
     it.sql("DELETE FROM crowded WHERE note = 'late'")
+    it.sql("ALTER TABLE crowded ADD n int")
     it.sql("INSERT INTO crowded (note, at) VALUES ('later', '2020-01-01')")
     it.worker.call("PUT", "/connectors/crowded/resume")
     expect_notes(it, "crowded", ["first", "prompt", "late", "later"])
@@ -242,9 +243,9 @@ def a_move_to_the_primary_loses_no_late_row(it: Setting) -> None:
         polls = set()
 
         def has_polled() -> bool:
-            polls.update(it.sql("SELECT query_start FROM pg_stat_activity "
-                                "WHERE pid <> pg_backend_pid() AND query LIKE '%promoted%ORDER BY%'"))
-            return len(polls) > 3
+            polls.update(it.sql("SELECT query_start FROM pg_stat_activity WHERE datname = current_database() "
+                                "AND state = 'idle'"))
+            return len(polls) > 5
         wait_for("polls of the primary", has_polled)
         slow.cursor().execute("INSERT INTO promoted (note) VALUES ('late')")
         slow.commit()

@@ -54,8 +54,8 @@ pub struct Order {
     signature: Signature,
 }
 
-/// Two texts that change with what an order goes by: its timestamp, and whatever identifies the rows of one timestamp.
-pub type Signature = (String, String);
+/// What an order goes by: its timestamp, and a hash and the columns of whatever identifies the rows of one timestamp.
+pub type Signature = (String, String, Vec<String>);
 
 impl Place {
     /// The place that stands for all rows of this one's timestamp.
@@ -157,7 +157,8 @@ impl Order {
         let counter = counter.map(|column| reference(dialect, column));
         let query = settings.query.as_deref().filter(|_| identifies_by_values);
         let time = timestamp.as_ref().map(|(expression, _)| expression.clone()).unwrap_or_default();
-        let signature = (time, signature(counter.as_deref(), &identity, query));
+        let identity_names = identity.iter().map(|column| column.name.clone()).collect();
+        let signature = (time, signature(counter.as_deref(), &identity, query), identity_names);
         Ok(Self {
             dialect,
             timestamp,

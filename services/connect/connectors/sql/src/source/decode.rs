@@ -15,7 +15,8 @@ use super::settings::{Granularity, NumericMapping, Settings};
 use crate::database::{Class, Column, Row};
 use crate::dialect::{Dialect, excerpt};
 
-const CAST_REMEDY: &str = "Correct the row, or cast the column to text in a view or a query.";
+const CAST_REMEDY: &str =
+    "Correct the row, with a new timestamp if it has no key, or cast the column to text in a view or a query.";
 
 /// The columns of a table, and the schema of its records.
 pub struct Decoder {

@@ -78,6 +78,8 @@ struct Input {
 struct Scan {
     decoder: Arc<Decoder>,
     order: Order,
+    /// The order of the recent rows, if columns were added since.
+    former_order: Option<Order>,
     bound: Bound,
 }
 
@@ -157,8 +159,16 @@ impl Reader {
             // A transaction that a former standby has hidden may still be open.
             let is_settled = input.position.place.timestamp.is_none_or(|read| read < scan.bound.timestamp);
             let is_last = !self.has_late_rows && is_settled;
-            let late = input.read_late(&scan, is_last, &mut self.connection, &self.settings, &self.batches).await;
-            late.map_err(|error| input.locate(error, &self.settings))?;
+            for order in scan.former_order.iter().chain([&scan.order]) {
+                let late = input.read_late(
+                    (&scan.decoder, order),
+                    is_last,
+                    &mut self.connection,
+                    &self.settings,
+                    &self.batches,
+                );
+                late.await.map_err(|error| input.locate(error, &self.settings))?;
+            }
             if let Some(recent) = input.recent.take_if(|_| is_last) {
                 let offsets = [input.take_offsets(&self.settings), recent.sent.into_deletions()].concat();
                 send(&self.batches, SourceBatch { offsets, ..SourceBatch::default() }).await;
@@ -263,7 +273,10 @@ impl Input {
             None => connection.describe(&self.relation).await?,
         };
         let names = self.table.as_ref().map(|table| tables::qualified_names(table, settings)).unwrap_or_default();
-        let order = Order::new(settings, &names, &columns, self.recent.is_some())?;
+        let finds_late_rows = self.recent.is_some();
+        let build_order = |columns: &[_]| Order::new(settings, &names, columns, finds_late_rows);
+        let order = build_order(&columns)?;
+        let former_order = self.recent.as_mut().and_then(|recent| recent.former_order(&order, &columns, build_order));
         self.prepare_resumption(&order, connection, settings).await?;
 
         let decoder = match self.decoder.take().filter(|decoder| decoder.columns == columns) {
@@ -280,7 +293,7 @@ impl Input {
                 Error::config("its counter is not an integer of 64 bits").with_remedy("Choose another column.")
             })?;
         }
-        Ok(Scan { decoder, order, bound })
+        Ok(Scan { decoder, order, former_order, bound })
     }
 
     /// Makes sure that reading skips no row of a timestamp that an earlier task has read in part.
@@ -309,7 +322,7 @@ impl Input {
     /// Sends the rows that have appeared behind the position. `is_last` on a server that hides nothing any more.
     async fn read_late(
         &mut self,
-        Scan { decoder, order, .. }: &Scan,
+        (decoder, order): (&Decoder, &Order),
         is_last: bool,
         connection: &mut Connection,
         settings: &Settings,
@@ -352,7 +365,7 @@ impl Input {
         batches: &Sender<SourceBatch>,
         warnings: &Warnings,
     ) -> Result<()> {
-        let Scan { decoder, order, bound } = scan;
+        let Scan { decoder, order, bound, .. } = scan;
         self.report_counter_reset(bound, warnings);
         let mut bound = *bound;
         if let Some(expression) = order.local_timestamp() {

@@ -92,6 +92,21 @@ impl RecentRows {
         self.sent.take_offsets()
     }
 
+    /// The order that the places are from, if the input has gained columns since. `build` makes one of some columns.
+    ///
+    /// A comparison in it is due before [`adopt_order`](Self::adopt_order) goes by the numbers of rows.
+    pub fn former_order(
+        &mut self,
+        current: &Order,
+        columns: &[Column],
+        build: impl Fn(&[Column]) -> Result<Order>,
+    ) -> Option<Order> {
+        let signature @ (_, _, names) = self.signature.as_ref().filter(|stored| *stored != current.signature())?;
+        let kept: Vec<_> = columns.iter().filter(|column| names.contains(&column.name)).cloned().collect();
+        self.next_comparison = Instant::now();
+        build(&kept).ok().filter(|former| former.signature() == signature)
+    }
+
     /// Compares the places with the input's if that is due. Returns the position before the first row that was not sent.
     ///
     /// `is_derived` for a query or a view, and `is_last` once the server hides no transaction that could write there.
