@@ -1,7 +1,7 @@
 //! Lets the attempts of Connect and SQL expire, which this node holds in case they crash during a change.
 //!
-//! A service that cannot reach this node ends its attempt at another, which notes that in the audit topic. So an attempt
-//! ages only while the topic can be read, and has no such note.
+//! A service that cannot reach this node ends its attempt at another, which notes that in the audit topic. So an
+//! attempt ages only while the topic can be read, and has no such note.
 
 use std::rc::Rc;
 

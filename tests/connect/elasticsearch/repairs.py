@@ -80,7 +80,7 @@ def a_reset_stops_if_its_index_never_had_the_order_of_a_moved_key(it: Setting) -
 
 
 def a_reset_tells_a_moved_key_from_an_edit_or_stops(it: Setting) -> None:
-    """The other partition's slightly higher offset was taken for an edit, and the older record replaced its document."""
+    """The other partition's slightly higher offset was taken for an edit, and overwritten with the older record."""
     move_key(it, "near", [("k", 0), ("edited", 0), ("a", 0), ("b", 1), ("b", 1), ("k", 1)])
     for key in "edited", "k":
         it.search.call("PUT", f"/near/_doc/{key}", {"n": -1})

@@ -44,8 +44,8 @@ def outcomes(broker):
 
 
 class LostHolder(unittest.TestCase):
-    def test_a_change_that_has_ended_at_another_broker_is_not_also_unknown(self):
-        """The service has stopped before the holder returns, so only the topic can tell."""
+    def test_a_change_has_one_record_although_its_broker_is_lost(self):
+        """A change began before any broker had its attempt, and one that had ended was also recorded as unknown."""
         first = self.enterContext(AuditedBroker())
         first.add_user("root", f"Write --topic {TOPIC}")
         brokers = [first, *(self.enterContext(AuditedBroker(node, first)) for node in (2, 3))]
@@ -55,15 +55,31 @@ class LostHolder(unittest.TestCase):
         connect.settimeout(60)
         server = self.enterContext(SqlServer(brokers, connect.getsockname()[1]))
 
-        with contextlib.closing(server.send(STATEMENT)) as request, connect.accept()[0] as deletion:
+        @contextlib.contextmanager
+        def change():
+            with contextlib.closing(server.send(STATEMENT)) as request, connect.accept()[0] as deletion:
+                yield
+                deletion.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
+                self.assertEqual(request.getresponse().status, 200)
+
+        with change():
             (holder,) = wait_for("the attempt", lambda: list(filter(holds_attempt, brokers)))
             holder.kill()
-            deletion.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
-            self.assertEqual(request.getresponse().status, 200)
 
         other = next(broker for broker in brokers if broker is not holder)
         wait_for("the outcome", lambda: outcomes(other))
+
+        # The service has stopped before the holder returns, so only the topic can tell.
         server.stop()
         holder.start()
+        server.start()
         wait_for("the end of the attempt", lambda: not holds_attempt(holder), seconds=120)
         self.assertEqual(outcomes(holder), ["succeeded"])
+
+        with change():
+            (holder,) = wait_for("the attempt", lambda: list(filter(holds_attempt, brokers)))
+        wait_for("its end", lambda: not holds_attempt(holder))
+        holder.pause()
+        with change():
+            self.assertTrue(any(map(holds_attempt, brokers)))
+        holder.resume()

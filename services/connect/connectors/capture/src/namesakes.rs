@@ -6,8 +6,8 @@
 //! those that the original has lost.
 //!
 //! * A key has all its columns, so an excluded column of a new key counts as a namesake too.
-//! * The namesakes that exist at the first start are *accepted*, unless their table is named after the original. After a
-//!   reset of the offsets none is, since the task may have stopped at one.
+//! * The namesakes that exist at the first start are *accepted*, unless their table is named after the original. After
+//!   a reset of the offsets none is, since the task may have stopped at one.
 //! * A column that is left out only for its origin is *withheld*. A reset of the offsets would forget that origin.
 //! * Each of both has an offset.
 

@@ -5,8 +5,8 @@
 //!   the versions.
 //! * A replayed item with a conflict is dropped if the version is that of a later record. Each edit by another client,
 //!   such as `_update_by_query`, also raises the version by one. Only the records up to that offset tell the two apart.
-//! * Only a reset of the offsets overwrites edits. The write of another partition can look like one, so the record is an
-//!   error unless that is ruled out.
+//! * Only a reset of the offsets overwrites edits. The write of another partition can look like one, so the record is
+//!   an error unless that is ruled out.
 
 use std::collections::BTreeSet;
 

@@ -65,8 +65,12 @@ pub(crate) const KEYS: &[Key] = &[
          skipped, and is a dead letter only if `errors.tolerance` is `all`.",
     )
     .default("fail"),
-    Key::new("behavior.on.version.conflict", BEHAVIOR, "The same, if a data stream has another document with the id, or a replay meets a version that it cannot explain.")
-        .default("fail"),
+    Key::new(
+        "behavior.on.version.conflict",
+        BEHAVIOR,
+        "The same, if a data stream has another document with the id, or a reset cannot order writes.",
+    )
+    .default("fail"),
     Key::new(
         "behavior.on.deleted.index",
         Choice(&["fail", "ignore"]),

@@ -1,7 +1,7 @@
 //! The documents that a partition's last records have named.
 //!
-//! A version has an offset and no partition, so a reset cannot tell another partition's write from another client's edit.
-//! That partition's record at this offset can.
+//! A version has an offset and no partition, so a reset cannot tell another partition's write from another client's
+//! edit. That partition's record at this offset can.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -38,7 +38,7 @@ impl SentIds {
         }
     }
 
-    /// Whether a record at these offsets was sent to the item's document, if that is known. One that is yet to come was not.
+    /// Whether a record at these offsets was sent to the item's document, if that is known. A later one was not.
     pub(crate) fn has(&self, offsets: RangeInclusive<i64>, item: &Item) -> Option<bool> {
         let is_known = *offsets.start() >= self.start;
         let wanted = hash(item);

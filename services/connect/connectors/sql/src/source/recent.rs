@@ -170,8 +170,9 @@ impl RecentRows {
     /// Takes the fingerprints that the rows have now, as with other columns. Only the timestamps that have gained a row
     /// stay unsent, and the position before the first is returned.
     async fn adopt_order(&mut self, past: Past<'_>, connection: &mut Connection) -> Result<Option<Position>> {
-        let signature = past.order.signature();
-        let keeps_timestamps = self.signature.replace(signature.clone()).is_some_and(|old| old.0 == signature.0);
+        let signature @ (time, ..) = past.order.signature();
+        let former = self.signature.replace(signature.clone());
+        let keeps_timestamps = former.is_some_and(|(former_time, ..)| former_time == *time);
         let counts = std::mem::take(&mut self.sent.counts);
         self.sent.clear();
         self.next_comparison = Instant::now();

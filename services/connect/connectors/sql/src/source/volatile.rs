@@ -15,7 +15,7 @@ use crate::dialect::Dialect;
 
 /// After this long, `NOW()` has another value.
 const CLOCK_TICK: Duration = Duration::from_millis(1100);
-/// How far MySQL's clock is set ahead: by a little over an hour, a day and a year. A condition may hide the rows at one.
+/// How far MySQL's clock is set ahead: by over an hour, a day and a year. A condition may hide the rows at one.
 const CLOCK_LEAPS_SECONDS: [u32; 3] = [3660, 25 * 3600, 400 * 86_400];
 
 /// As PostgreSQL's plans print them. Those in lower case are followed by parentheses.
