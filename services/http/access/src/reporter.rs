@@ -161,9 +161,10 @@ impl Submitter {
         };
 
         // A broker passes on an end whose attempt it does not hold, so the second one reaches the other holder.
-        let second_ends = request.ended.iter().filter(|id| self.repeated.contains(id));
-        let ended = request.ended.iter().chain(second_ends).copied().collect();
-        let response = match session.call(target, ReportAuditRequest { ended, ..request.clone() }).await {
+        let mut sent = request.clone();
+        sent.ended.extend(request.ended.iter().filter(|id| self.repeated.contains(id)));
+
+        let response = match session.call(target, sent).await {
             Ok(response) => response,
             // A new session may reach a broker that is already upgraded.
             Err(SessionError::Call(CallError::Unsupported(_))) => return Err(SubmitError::Unsupported),
