@@ -56,10 +56,14 @@ def check_lists(own, other, inventory):
     # Rates and lags appear only with the broker's next sample.
     wait_for(lambda: f"{own.name} in {incomplete()}", lambda: not incomplete(), interval=2)
 
-    busiest = own.owner.http(own.platform.broker, "GET /console/api/top")
-    inventory.cover(busiest)
-    assert {client["user"] for client in ok(busiest)["clients"]} == {own.owner.name}, busiest
-    assert other.name not in busiest.text, busiest
+    def busiest_users():
+        busiest = own.owner.http(own.platform.broker, "GET /console/api/top")
+        inventory.cover(busiest)
+        assert other.name not in busiest.text, busiest
+        return {client["user"] for client in ok(busiest)["clients"]}
+
+    # The page has only the last sample, in which the owner may have been idle. Its own requests are in the next.
+    assert wait_for("a busy client", busiest_users, interval=0.5) == {own.owner.name}
 
     overview = own.owner.http(own.platform.broker, "GET /console/api/cluster")
     inventory.cover(overview)
