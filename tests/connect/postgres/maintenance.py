@@ -135,6 +135,13 @@ def a_copy_that_is_named_after_its_original_stops_a_new_connector(it: Capture) -
     expect_hidden(it, "public.users_old", "public.all_users")
 
 
+def a_named_copy_with_a_renamed_column_stops_a_new_connector(it: Capture) -> None:
+    it.sql(f"{USERS}; CREATE TABLE users_archive AS SELECT id, n, pin AS code FROM users")
+    it.start(KEYS)
+    it.expect_failure("public.users_archive.code may be a copy")
+    assert not consume(it.bootstrap, "db.public.users_archive")
+
+
 def a_named_copy_stops_without_a_stream_and_its_advice_covers_no_other(it: Capture) -> None:
     """Only streamed tables counted as originals, and the advised entry published every copy of `users`."""
     it.sql(f"""{USERS}; CREATE TABLE users_2 AS SELECT 'shown' pin;
@@ -308,4 +315,5 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           an_archive_of_deleted_rows_stops_the_task, an_excluded_column_in_a_new_key_stops_the_task,
           a_filter_that_backtracks_too_much_publishes_nothing,
           a_copy_that_is_named_after_its_original_stops_a_new_connector,
+          a_named_copy_with_a_renamed_column_stops_a_new_connector,
           a_named_copy_stops_without_a_stream_and_its_advice_covers_no_other]

@@ -244,8 +244,12 @@ impl Namesakes {
         let mut namesakes = Vec::new();
         for name in table.published.iter().filter(may_be_copy) {
             let known = excluded.origin_of(name).or(self.listed.origin_of(name));
-            let named = table.named_origin(common, name, known);
-            let Some(origin) = named.as_ref().or(known).or(substitutes.get(&name.to_lowercase())) else { continue };
+            let replaced = substitutes.get(&name.to_lowercase());
+            let named = table.named_origin(common, name, known).or_else(|| {
+                let (_, replaced_name) = replaced?.rsplit_once('.')?;
+                table.named_origin(common, replaced_name, replaced)
+            });
+            let Some(origin) = named.as_ref().or(known).or(replaced) else { continue };
 
             let column = format!("{}.{name}", table.table);
             namesakes.push(Namesake { column, origin: origin.clone(), is_in_named_copy: named.is_some() });

@@ -329,7 +329,9 @@ impl Input {
         batches: &Sender<SourceBatch>,
     ) -> Result<()> {
         let Some(recent) = &mut self.recent else { return Ok(()) };
-        let (relation, position) = (self.relation.clone(), self.position.clone());
+        // The query outlives the batches, whose offsets change the input.
+        let relation = self.relation.clone();
+        let position = self.position.clone();
         let past = Past { relation: &relation, order, position: &position };
         let Some(start) = recent.find_late(past, settings.reads_derived_rows, is_last, connection).await? else {
             return Ok(());
